@@ -1,5 +1,6 @@
 //! What each command does to collections and archives.
 
+mod appends;
 mod block_limit;
 mod clear;
 mod diff;

@@ -12,6 +12,7 @@ use crate::commands::live::tenants::undo;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
+use crate::commands::receiver::writing::references::warn_of_outdated_indexes;
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::recorded::RecordedJob;
 use crate::commands::recorded::notes::CATCH_UP;
@@ -95,6 +96,11 @@ pub(in crate::commands) trait Supplier: Send + Sync + Sized {
     /// Makes a complete target ready for the applications that its alias is about to bring.
     fn prepare_for_applications(&self) -> OperationFuture<'_, ()> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// True if the job deletes the target again, so that no application ever queries it.
+    fn has_scratch_target(&self) -> bool {
+        false
     }
 
     /// True if this collection needs a second pass, which writes its references after all objects exist.
@@ -245,6 +251,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         job: &Job,
         facts: &'s mut [M::Facts],
     ) -> Result<Vec<(&'s M, &'s mut M::Facts)>> {
+        self.warn_of_new_outdated_indexes();
         if stage > Stage::Create && !self.knows_tenants.load(Ordering::Relaxed) {
             Box::pin(self.load_needed_inactive_tenants(job, facts)).await?;
         }
@@ -390,9 +397,20 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         .await
     }
 
+    /// Warns of the objects whose indexes an append has outdated since the last call. Their number is not stored, so call
+    /// this before each stage and at every end of an attempt.
+    fn warn_of_new_outdated_indexes(&self) {
+        for member in self.members.iter().filter(|it| !it.has_scratch_target()) {
+            let target = member.target();
+            let count = target.indexing.outdated_objects.swap(0, Ordering::Relaxed);
+            warn_of_outdated_indexes(self.session, &target.name, count);
+        }
+    }
+
     /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
     /// The worst verdict counts.
     pub fn summarize_finished_collections(&self, tally: Tally) -> Summary {
+        self.warn_of_new_outdated_indexes();
         let mut verdict = Verdict::Complete;
         let mut notes = Vec::new();
         for one in &*self.finished.lock() {
@@ -414,6 +432,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     /// undoes the temporary changes to those that it merges into. A failure here is only a warning, because the API key
     /// may be allowed to create a collection and not to delete it.
     pub async fn clean_up_after_failure(&self, error: &Error) {
+        self.warn_of_new_outdated_indexes();
         if error.kind() != Kind::Locked
             && let Err(failed) = self.deactivate_borrowed_tenants().await
         {

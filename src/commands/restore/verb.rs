@@ -18,6 +18,7 @@ use crate::commands::recorded::notes::{
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::dangling_references::count_dangling_rejects;
+use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::restore::facts::{MemberFacts, RestoreFacts};
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{
@@ -376,6 +377,10 @@ impl Supplier for CollectionRestore<'_> {
 
     fn target(&self) -> &Target<'_> {
         &self.target
+    }
+
+    fn has_scratch_target(&self) -> bool {
+        is_scratch_collection(&self.target.name)
     }
 
     fn has_objects(&self) -> bool {

@@ -95,7 +95,9 @@ impl ReferenceSink {
             Err(error) => {
                 for at in chosen {
                     batch.objects[*at].is_doubted = true;
+                    batch.objects[*at].has_lost_append = true;
                 }
+                batch.begin_append_wait();
                 if error.is_time_out() {
                     self.portion.lock().halve(count, began.elapsed());
                 }
@@ -128,9 +130,7 @@ impl ReferenceSink {
     fn next_to_append(&self, objects: &[ObjectWriteProgress]) -> Vec<usize> {
         let most = self.portion.lock().most().min(MAX_REFERENCES_PER_APPEND);
         let can_append = |object: &ObjectWriteProgress| {
-            let mut lists = object.links.lists.iter();
-            object.state == ReferenceWriteState::New
-                && lists.all(|list| self.properties.can_append(list))
+            object.state == ReferenceWriteState::New && self.append_rule.allows(&object.links)
         };
         let mut count = 0;
         let candidates = objects.iter().enumerate();

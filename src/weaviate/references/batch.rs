@@ -6,6 +6,7 @@ use crate::job::{Conflicts, LaneId, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Reject, Suspicion};
 use crate::weaviate::references::links::ObjectReferences;
+use crate::weaviate::references::lost_append::AppendWait;
 use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
@@ -46,6 +47,12 @@ pub(super) struct ObjectWriteProgress {
     pub centroids: CentroidState,
     /// True if a write of its references had an unknown outcome.
     pub is_doubted: bool,
+    /// True if the server may still be appending references to it.
+    pub has_lost_append: bool,
+    /// True if it has got a list by an append that the server's indexes of null states and times do not follow.
+    pub has_outdated_indexes: bool,
+    /// True if it has yet to be indexed again for that reason.
+    pub awaits_reindexing: bool,
     /// The number of its lists that were emptied, so that they are indexed again.
     pub emptied: usize,
     pub suspicion: Suspicion,
@@ -64,6 +71,9 @@ impl ObjectWriteProgress {
             links,
             centroids: CentroidState::Due,
             is_doubted: false,
+            has_lost_append: false,
+            has_outdated_indexes: false,
+            awaits_reindexing: false,
             emptied: 0,
             suspicion: Suspicion::default(),
             differences: 0,
@@ -77,6 +87,12 @@ impl ObjectWriteProgress {
             Some(shown) if shown.lists.is_empty() => ReferenceWriteState::New,
             _ => ReferenceWriteState::Replacing(0),
         };
+    }
+
+    /// Notes that an append has outdated the indexes of the object, if `is_outdated`. Otherwise changes nothing.
+    pub fn set_outdated_indexes(&mut self, is_outdated: bool) {
+        self.has_outdated_indexes |= is_outdated;
+        self.awaits_reindexing |= is_outdated;
     }
 
     /// Marks the object as failed.
@@ -113,6 +129,10 @@ pub struct ReferenceBatch {
     pub(super) lookout: Option<Arc<dyn ConcurrentWriteLookout>>,
     /// The maximum number of objects in the next question to the lookout before an append.
     pub(super) objects_per_look: usize,
+    /// The wait that must end before a list is replaced; `None` if no append was lost.
+    pub(super) append_wait: Option<AppendWait>,
+    /// The most objects that one wait has read. A sum would show progress for ever if every append is lost.
+    pub(super) most_awaited_reads: usize,
 }
 
 impl ReferenceBatch {
@@ -128,6 +148,8 @@ impl ReferenceBatch {
             written_at_failure: None,
             lookout: None,
             objects_per_look: usize::MAX,
+            append_wait: is_repeated.then(AppendWait::for_earlier_attempt),
+            most_awaited_reads: 0,
         }
     }
 
@@ -135,8 +157,28 @@ impl ReferenceBatch {
         if !(links.lists.is_empty() && links.faults.is_empty()) {
             self.objects.push(ObjectWriteProgress {
                 is_doubted: self.is_repeated,
+                has_lost_append: self.is_repeated && !links.lists.is_empty(),
                 ..ObjectWriteProgress::new(links)
             });
+        }
+    }
+
+    /// True if the references of some object must still be written or read back.
+    pub(super) fn has_open_objects(&self) -> bool {
+        let mut objects = self.objects.iter();
+        objects.any(|object| object.state != ReferenceWriteState::Settled)
+    }
+
+    /// Makes the batch wait for the objects that have just lost an append, before it replaces any list.
+    pub(super) fn begin_append_wait(&mut self) {
+        self.append_wait = Some(AppendWait::for_own_append());
+    }
+
+    /// Notes that no append to the objects of the batch is running any more.
+    pub(crate) fn end_append_wait(&mut self) {
+        self.append_wait = None;
+        for object in &mut self.objects {
+            object.has_lost_append = false;
         }
     }
 
@@ -164,8 +206,9 @@ impl ReferenceBatch {
         let mended = self.objects.iter().map(|object| {
             object.emptied * (object.links.lists.len() + 3)
                 + usize::from(object.state == ReferenceWriteState::Settled && !object.is_doubted)
+                + usize::from(object.has_outdated_indexes && !object.awaits_reindexing)
         });
-        steps.chain(mended).sum()
+        steps.chain(mended).sum::<usize>() + self.most_awaited_reads
     }
 
     /// The outcome, after all objects are finished.

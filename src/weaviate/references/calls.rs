@@ -27,6 +27,23 @@ pub(super) enum ReferenceWriteOutcome {
     Refused(String),
 }
 
+/// The vectors of a stored object, as the server has sent them; null if it has none.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct StoredVectors {
+    vector: Value,
+    vectors: Value,
+}
+
+impl StoredVectors {
+    /// Takes the vectors from the JSON of the object with this key.
+    pub fn parse(key: &Key, object: &[u8]) -> Result<Self> {
+        serde_json::from_slice(object).map_err(|cause| {
+            Error::transient(format!("cannot read object {key}")).with_cause(cause)
+        })
+    }
+}
+
 /// True if a refusal is about an inactive tenant. No call writes a reference into such a tenant.
 pub(crate) fn is_inactive_tenant_message(words: &str) -> bool {
     words.contains("tenant not active")
@@ -64,17 +81,25 @@ impl Client {
         self.interpret_write_reply("replace references", &reply, StatusCode::OK)
     }
 
-    /// Removes all references in one property of an object, by setting the property to null.
+    /// Removes all references in one property of an object, by setting the property to null. A vectorizer computes
+    /// each vector again that `kept` lacks.
     pub(super) async fn remove_references(
         &self,
         name: &CollectionName,
         key: &Key,
         property: &str,
+        kept: StoredVectors,
     ) -> Result<ReferenceWriteOutcome> {
         let mut object = json!({"class": name.as_str(), "id": key.id.to_string(), "properties": {property: null}});
         if let Some(tenant) = key.tenant.name() {
             object["tenant"] = tenant.into();
         }
+        for (member, vectors) in [("vector", kept.vector), ("vectors", kept.vectors)] {
+            if !vectors.is_null() {
+                object[member] = vectors;
+            }
+        }
+
         let path = self.object_write_path(name, key, "");
         let reply = self
             .send_json(Method::PATCH, &path, &object, TimeoutKind::Write)

@@ -1,7 +1,7 @@
 //! Collects the references of objects from the pages of a source.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -30,46 +30,14 @@ pub(super) struct ReferenceList {
 
 /// The properties of a collection that hold references.
 #[derive(Debug)]
-pub(super) struct ReferenceProperties(HashMap<String, Property>);
-
-#[derive(Debug)]
-struct Property {
-    name: Arc<str>,
-    /// True if the server drops a target that is appended twice.
-    drops_duplicates: bool,
-}
+pub(super) struct ReferenceProperties(HashSet<Arc<str>>);
 
 impl ReferenceProperties {
     pub fn of(definition: &Definition) -> Result<Self> {
-        let value = definition.value()?;
-        let drops_duplicates = |name: &str| {
-            let properties = value["properties"].as_array().into_iter().flatten();
-            let mut named = properties.filter(|property| property["name"] == name);
-            named.any(|property| property["disableDuplicatedReferences"] == true)
-        };
-        let references = definition.references()?.into_iter().map(|reference| {
-            let property = Property {
-                name: Arc::from(reference.name.as_str()),
-                drops_duplicates: drops_duplicates(&reference.name),
-            };
-            (reference.name, property)
-        });
-        Ok(ReferenceProperties(references.collect()))
+        let references = definition.references()?.into_iter();
+        let names = references.map(|reference| Arc::from(reference.name));
+        Ok(ReferenceProperties(names.collect()))
     }
-
-    /// True if appending to an absent property stores the complete list. An empty list has nothing to append.
-    pub fn can_append(&self, list: &ReferenceList) -> bool {
-        let drops_duplicates = self
-            .0
-            .get(&*list.property)
-            .is_some_and(|property| property.drops_duplicates);
-        !(list.targets.is_empty() || drops_duplicates && has_duplicates(&list.targets))
-    }
-}
-
-fn has_duplicates(targets: &[String]) -> bool {
-    let mut seen = HashSet::new();
-    !targets.iter().all(|target| seen.insert(target))
 }
 
 /// A visitor that collects the references of objects, with the new names of their collections.
@@ -136,7 +104,7 @@ impl Visit for ReferenceCollector<'_> {
         }
         match parse_and_rename_beacons(name, json, self.renames) {
             Ok(targets) => links.lists.push(ReferenceList {
-                property: property.name.clone(),
+                property: property.clone(),
                 targets,
             }),
             Err(fault) => links.faults.push(fault),
@@ -214,8 +182,7 @@ mod tests {
     const ID: &str = "00000001-0000-4000-8000-000000000001";
 
     fn properties() -> ReferenceProperties {
-        let text = r#"{"class":"A","properties":[{"name":"t","dataType":["text"]},{"name":"by","dataType":["B"]},
-            {"name":"once","dataType":["B"],"disableDuplicatedReferences":true}]}"#;
+        let text = r#"{"class":"A","properties":[{"name":"t","dataType":["text"]},{"name":"by","dataType":["B"]}]}"#;
         ReferenceProperties::of(&Definition::parse(text.to_owned()).unwrap()).unwrap()
     }
 
@@ -258,19 +225,6 @@ mod tests {
             let links = gathered("by", json);
             assert_eq!((links.lists.len(), links.faults.len()), (0, 1), "{json}");
         }
-    }
-
-    #[test]
-    fn duplicates_are_not_appended_where_the_server_drops_them() {
-        let list = |property: &str, targets: &[&str]| ReferenceList {
-            property: Arc::from(property),
-            targets: targets.iter().map(|target| (*target).to_owned()).collect(),
-        };
-        let properties = properties();
-        assert!(properties.can_append(&list("by", &["a", "a"])));
-        assert!(properties.can_append(&list("once", &["a", "b"])));
-        assert!(!properties.can_append(&list("once", &["a", "b", "a"])));
-        assert!(!properties.can_append(&list("by", &[])));
     }
 
     #[test]

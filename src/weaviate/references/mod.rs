@@ -3,15 +3,19 @@
 //! An object cannot be stored with references to objects that do not exist yet, so references are written in a second
 //! pass. Each property gets its complete list in one call. One call replaces the list and may be repeated. Another
 //! one appends references to many objects at a time; it is used only for objects that the job has written
-//! without references, and never repeated.
+//! without references, and never repeated. `appendable` decides which references may be appended, and `lost_append`
+//! keeps a retry from overtaking an append.
 
 mod append;
+mod appendable;
 mod batch;
 mod calls;
 mod centroids;
+mod dangling;
 mod definition;
 mod doubts;
 mod links;
+mod lost_append;
 mod read_back;
 mod renamed;
 mod sink;

@@ -19,6 +19,27 @@ const MAX_OBJECTS_PER_LISTING: usize = 200;
 /// The maximum bytes in one listing, estimated from the usual size of an object.
 const MAX_BYTES_PER_LISTING: usize = 4 << 20;
 
+/// The references that one listing has shown, for the first of some sorted keys.
+pub(super) struct Listing {
+    /// The number of those keys whose objects were shown or do not exist; at least 1.
+    pub covered: usize,
+    /// The shown objects, sorted; `None` if their tenant is deleted.
+    shown: Option<Vec<ObjectReferences>>,
+}
+
+impl Listing {
+    pub fn find(&self, key: &Key) -> Option<&ObjectReferences> {
+        self.shown.iter().flatten().find(|links| links.key == *key)
+    }
+}
+
+/// What earlier listings have shown about the best size of the next one.
+#[derive(Debug, Default)]
+pub(super) struct ListingSize {
+    /// True if other objects lie between the wanted ones, so that short listings would cover few each.
+    is_scattered: bool,
+}
+
 impl ReferenceSink {
     /// Marks the objects as finished whose references match. The others must be written, for the first time or again.
     pub(super) async fn verify_by_reading_back(
@@ -35,43 +56,58 @@ impl ReferenceSink {
             })
             .collect();
         unproven.sort_by(|one, two| one.links.key.cmp(&two.links.key));
-        let mut rest = &mut unproven[..];
-        let mut least = 1;
-        while let Some(first) = rest.first() {
-            let key = first.links.key.clone();
-            let beside = rest
-                .iter()
-                .take_while(|object| object.links.key.tenant == key.tenant);
-            let count = beside.count();
-            let shown = match self
-                .read_references_starting_at(&key, count.max(least))
-                .await
-            {
-                Err(error) if super::calls::is_deleted_tenant_message(error.message()) => {
-                    let (deleted, left) = rest.split_at_mut(count);
-                    deleted
-                        .iter_mut()
-                        .for_each(|it| it.give_up(super::sink::OBJECT_DELETED_REASON));
-                    rest = left;
-                    continue;
+        let keys = Vec::from_iter(unproven.iter().map(|object| object.links.key.clone()));
+
+        let mut size = ListingSize::default();
+        let mut first = 0;
+        while first < keys.len() {
+            let listing = self
+                .list_stored_references(&keys[first..], &mut size)
+                .await?;
+            for object in &mut unproven[first..first + listing.covered] {
+                match &listing.shown {
+                    Some(shown) => self.update_state_from_stored(object, shown).await?,
+                    None => object.give_up(super::sink::OBJECT_DELETED_REASON),
                 }
-                shown => shown?,
-            };
-            // Every object up to the last one in the listing was returned or does not exist. The first one is
-            // finished in any case.
-            let last = shown.last().map_or(&key, |last| &last.key).max(&key);
-            let covered = rest.partition_point(|object| object.links.key <= *last);
-            if covered < shown.len() {
-                // Other objects lie between them, so short listings would cover few each.
-                least = MAX_OBJECTS_PER_LISTING;
             }
-            let (settled, left) = rest.split_at_mut(covered);
-            for object in settled {
-                self.update_state_from_stored(object, &shown).await?;
-            }
-            rest = left;
+            first += listing.covered;
         }
         Ok(())
+    }
+
+    /// Lists the stored references of the first of these sorted keys, and of as many more as one request returns. There
+    /// must be at least one key.
+    pub(super) async fn list_stored_references(
+        &self,
+        keys: &[Key],
+        size: &mut ListingSize,
+    ) -> Result<Listing> {
+        let first = &keys[0];
+        let in_tenant = keys.partition_point(|key| key.tenant == first.tenant);
+        let wanted = if size.is_scattered {
+            MAX_OBJECTS_PER_LISTING
+        } else {
+            in_tenant
+        };
+        let shown = match self.read_references_starting_at(first, wanted).await {
+            Err(error) if super::calls::is_deleted_tenant_message(error.message()) => {
+                return Ok(Listing {
+                    covered: in_tenant,
+                    shown: None,
+                });
+            }
+            shown => shown?,
+        };
+
+        // Every object up to the last one in the listing was returned or does not exist. The first one is covered in
+        // any case.
+        let last = shown.last().map_or(first, |last| &last.key).max(first);
+        let covered = keys.partition_point(|key| key <= last);
+        size.is_scattered |= covered < shown.len();
+        Ok(Listing {
+            covered,
+            shown: Some(shown),
+        })
     }
 
     async fn update_state_from_stored(
@@ -151,7 +187,7 @@ impl ReferenceSink {
         self.collect_links(&page)
     }
 
-    fn collect_links(&self, page: &RestPage) -> Result<Vec<ObjectReferences>> {
+    pub(super) fn collect_links(&self, page: &RestPage) -> Result<Vec<ObjectReferences>> {
         let as_shown = Renames::default();
         let mut gatherer = ReferenceCollector::new(&self.properties, &as_shown);
         page.walk(&mut gatherer)?;

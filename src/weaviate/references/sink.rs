@@ -1,7 +1,8 @@
 //! The sink of the second pass, which writes references.
 //!
 //! A batch with an unknown outcome is never appended again. Instead, the complete lists of its objects are replaced,
-//! which may be repeated. The intent of the batch is durable before the first request, so a later run knows this too.
+//! which may be repeated, once the server has finished the append. The intent of the batch is durable before the first
+//! request, so a later run knows this too.
 //!
 //! Measured on 1.40 with one node, two busy cores and three references in each object: replacing writes about 500
 //! objects per second, however many requests run in parallel. Appending writes about 3,500, over REST and gRPC alike.
@@ -9,11 +10,11 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures_util::future::{BoxFuture, join_all};
+use tokio_util::sync::CancellationToken;
 
-use crate::count::counted;
 use crate::error::Result;
 use crate::job::Lane;
 use crate::model::{Centroids, CollectionName, Definition, Key, Renames};
@@ -22,13 +23,12 @@ use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::reindexer::Reindexer;
+use crate::weaviate::references::appendable::AppendRule;
 use crate::weaviate::references::batch::{
     CentroidState, ObjectWriteProgress, ReferenceBatch, ReferenceWriteState,
 };
 use crate::weaviate::references::calls::ReferenceWriteOutcome;
-use crate::weaviate::references::links::{
-    ObjectReferences, ReferenceCollector, ReferenceProperties,
-};
+use crate::weaviate::references::links::{ReferenceCollector, ReferenceProperties};
 use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 
 /// The reason that is reported for an object that was deleted before its references were written.
@@ -58,6 +58,9 @@ pub struct ReferenceSink {
     pub(super) client: Arc<Client>,
     pub(super) name: CollectionName,
     pub(super) properties: ReferenceProperties,
+    pub(super) append_rule: AppendRule,
+    /// True if a module computes the vectors that a write lacks.
+    pub(super) has_vectorizer: bool,
     centroids: Centroids,
     renames: Renames,
     identity: Arc<dyn Recognise>,
@@ -71,6 +74,12 @@ pub struct ReferenceSink {
     pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
     pub(super) written: AtomicU64,
+    /// The number of finished objects whose indexes an append has outdated.
+    outdated: Arc<AtomicU64>,
+    /// True once a wait for a lost append has compared two reads.
+    pub(super) has_paused: AtomicBool,
+    /// Cancelled to end a wait for a lost append.
+    pub(super) stop: CancellationToken,
     watch: Option<OverwriteGuardFactory>,
     on_written: Option<OnReferencesWritten>,
 }
@@ -90,6 +99,8 @@ impl ReferenceSink {
             client,
             name: definition.name()?,
             properties: ReferenceProperties::of(definition)?,
+            append_rule: AppendRule::of(definition)?,
+            has_vectorizer: !definition.vectorizers()?.is_empty(),
             centroids: definition.centroids()?,
             renames,
             identity,
@@ -99,13 +110,16 @@ impl ReferenceSink {
             keeps_others: false,
             portion: Mutex::default(),
             written: AtomicU64::new(0),
+            outdated: Arc::default(),
+            has_paused: AtomicBool::new(false),
+            stop: CancellationToken::new(),
             watch: None,
             on_written: None,
         })
     }
 
-    /// Makes the sink append references, for many objects at a time. Only for a collection that this job created, and
-    /// whose objects it stored without references and with unique ids.
+    /// Makes the sink append references, for many objects at a time, where the schema and the object allow that. Only
+    /// for a collection that this job created, and whose objects it stored without references and with unique ids.
     #[must_use]
     pub fn appending_to_new_objects(self) -> Self {
         ReferenceSink {
@@ -146,8 +160,22 @@ impl ReferenceSink {
         ReferenceSink { on_written, ..self }
     }
 
-    /// Lets `reindexer` index objects again after a write with an unknown outcome. Computing a centroid again does that by
-    /// itself.
+    /// Makes the sink add to `count` each object that has got a list with a missing target, if the collection has
+    /// indexes that an append outdates.
+    pub(crate) fn counting_outdated_indexes_in(self, count: Arc<AtomicU64>) -> Self {
+        ReferenceSink {
+            outdated: count,
+            ..self
+        }
+    }
+
+    /// Makes a wait for a lost append fail once `stop` is cancelled, unless that append seems to be finished.
+    pub(crate) fn stopping_at(self, stop: CancellationToken) -> Self {
+        ReferenceSink { stop, ..self }
+    }
+
+    /// Lets `reindexer` index objects again after a write with an unknown outcome, and after an append that outdates
+    /// indexes. Computing a centroid again does that by itself.
     pub(crate) fn with_reindexer(self, reindexer: Arc<Reindexer>) -> Self {
         ReferenceSink {
             reindexer: self.centroids.vectors.is_empty().then_some(reindexer),
@@ -169,15 +197,12 @@ impl ReferenceSink {
         } else if !batch.is_repeated {
             Box::pin(self.append_where_guard_allows(batch)).await?;
         }
-        let is_open = |object: &ObjectWriteProgress| object.state != ReferenceWriteState::Settled;
-        while batch.objects.iter().any(is_open)
-            || self
-                .reindex_after_uncertain_writes(&mut batch.objects)
-                .await?
-        {
+
+        while batch.has_open_objects() || Box::pin(self.reindex_where_needed(batch)).await? {
             self.replace_reference_lists(batch).await?;
             self.verify_by_reading_back(&mut batch.objects).await?;
         }
+
         for object in &mut batch.objects {
             self.compute_centroids(object, batch.is_repeated || self.is_resumed)
                 .await?;
@@ -233,6 +258,8 @@ impl ReferenceSink {
     async fn replace_reference_lists(&self, batch: &mut ReferenceBatch) -> Result<()> {
         let mut at_once = 1;
         loop {
+            // The wait comes first, because the lookout may take a growing list for an application's write.
+            Box::pin(self.wait_for_lost_appends(batch)).await?;
             if skip_externally_changed(batch, at_once).await? {
                 continue;
             }
@@ -250,7 +277,12 @@ impl ReferenceSink {
             if places.is_empty() {
                 return Ok(());
             }
+
             let results = join_all(calls).await;
+            if batch.objects.iter().any(|it| it.has_lost_append) {
+                batch.begin_append_wait();
+            }
+
             let mut outcome = Ok(());
             for (index, result) in places.into_iter().zip(results) {
                 let Err(error) = result else {
@@ -297,8 +329,7 @@ impl ReferenceSink {
                 .replace_references(&self.name, &object.links.key, list);
             let answer = match replaced.await? {
                 ReferenceWriteOutcome::Dangling => {
-                    self.append_dangling(&mut object.links, next, lookout)
-                        .await?
+                    Box::pin(self.append_dangling(object, next, lookout)).await?
                 }
                 answer => Some(answer),
             };
@@ -338,54 +369,6 @@ impl ReferenceSink {
         Ok(())
     }
 
-    /// Appends references to missing objects, which the server refuses to replace. The property is removed first, so
-    /// that a repetition creates no duplicates. With tenants, the server refuses even this. Then the other references
-    /// are written, and these are reported. `None` if the lookout spares the object.
-    async fn append_dangling(
-        &self,
-        links: &mut ObjectReferences,
-        at: usize,
-        lookout: Option<&dyn ConcurrentWriteLookout>,
-    ) -> Result<Option<ReferenceWriteOutcome>> {
-        let list = links.lists[at].clone();
-        if must_skip(lookout, &links.key).await? {
-            return Ok(None);
-        }
-        let removed = self
-            .client
-            .remove_references(&self.name, &links.key, &list.property);
-        match removed.await? {
-            ReferenceWriteOutcome::Done => {}
-            answer => return Ok(Some(answer)),
-        }
-        if must_skip(lookout, &links.key).await? {
-            return Ok(None);
-        }
-        let alone = ObjectReferences {
-            key: links.key.clone(),
-            lists: vec![list],
-            faults: Vec::new(),
-        };
-        let failures = self.client.append_references(&self.name, &[&alone]).await?;
-        let Some(words) = failures.iter().flatten().next() else {
-            return Ok(Some(ReferenceWriteOutcome::Done));
-        };
-        let refused = failures.iter().flatten().count();
-        let list = &mut links.lists[at];
-        links.faults.push(format!(
-            "the server refuses {refused} of {} in `{}`: {words}",
-            counted(failures.len() as u64, "reference"),
-            list.property
-        ));
-        let mut failures = failures.iter();
-        list.targets.retain(|_| failures.next() == Some(&None));
-        Ok(Some(if list.targets.is_empty() {
-            ReferenceWriteOutcome::Dangling
-        } else {
-            ReferenceWriteOutcome::Done
-        }))
-    }
-
     /// True if the server accepts the references of another object, so that the failing object is the cause itself.
     /// If the batch has no other object, progress of other lanes between two failures is used instead.
     async fn accepts_other_object(&self, batch: &mut ReferenceBatch, failing: usize) -> bool {
@@ -415,7 +398,11 @@ fn is_unsent(object: &ObjectWriteProgress) -> bool {
     )
 }
 
-async fn must_skip(lookout: Option<&dyn ConcurrentWriteLookout>, key: &Key) -> Result<bool> {
+/// True if the lookout says that the object with this key must no longer be written.
+pub(super) async fn must_skip(
+    lookout: Option<&dyn ConcurrentWriteLookout>,
+    key: &Key,
+) -> Result<bool> {
     match lookout {
         Some(lookout) => Ok(!lookout.keys_to_skip(vec![key.clone()]).await?.is_empty()),
         None => Ok(false),
@@ -459,6 +446,7 @@ impl Sink for ReferenceSink {
             .for_each(|links| batch.add(links));
         batch.lookout = self.watch.as_ref().map(|watch| watch(page)).transpose()?;
         if batch.is_repeated
+            && !self.append_rule.outdates_indexes
             && let Some(lookout) = &batch.lookout
         {
             // An earlier run may have sent an append, which a crash of the server can cut short.
@@ -483,6 +471,10 @@ impl Sink for ReferenceSink {
             let keys = whole.map(|it| it.links.key.clone()).collect();
             on_written(keys).await?;
         }
+
+        let outdated = batch.objects.iter().filter(|it| it.has_outdated_indexes);
+        self.outdated
+            .fetch_add(outdated.count() as u64, Ordering::Relaxed);
         Ok(batch.to_outcome())
     }
 

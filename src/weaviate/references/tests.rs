@@ -4,11 +4,11 @@
 //! test --lib references -- --include-ignored`. They create and delete only collections whose names start with
 //! `ElysiactlLive`.
 
-mod world;
+pub(super) mod world;
 
 use serde_json::json;
 
-use crate::job::{Bounds, Cursor, Intent, Lane};
+use crate::job::{Bounds, Lane};
 use crate::model::{Definition, Key, Renames};
 use crate::pipe::Sink;
 use crate::sandbox::{Activity, Fault, Rule, When};
@@ -126,17 +126,10 @@ async fn a_batch_that_an_earlier_run_intended_is_never_appended() {
     let sink = world.sink("Book", true).await;
     write(&sink, books()).await;
     let appended = world.calls()[0];
-    let mut lane = Lane::alone(Bounds::ALL_KEYS);
-    lane.intent = Some(Intent {
-        seq: 0,
-        end: Cursor::Start,
-        count: 6,
-        hash: [0; 32],
-    });
-    assert_eq!(write_in(&lane, &sink, books()).await.rejects, []);
+    let mut batch = books().into_repeated_batch(&sink);
+    assert_eq!(sink.apply(&mut batch).await.unwrap().rejects, []);
     expect_books(&world, "written twice").await;
-    // The one list with a missing target, which is appended after its property was removed.
-    assert_eq!(world.calls()[0], appended + 1);
+    assert_eq!(world.calls()[0], appended);
 }
 
 #[tokio::test]

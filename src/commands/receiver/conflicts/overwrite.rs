@@ -71,8 +71,10 @@ pub(in crate::commands) struct OverwriteBatch {
     done: usize,
 }
 
-/// One write in the sequence that overwrites a batch of existing objects.
+/// One step in the sequence that overwrites a batch of existing objects.
 enum OverwriteStep {
+    /// Waits for a list with a missing target that an earlier attempt may have been appending.
+    AwaitAppends(<ReferenceSink as Sink>::Batch),
     /// Writes the objects together with their references.
     Whole(ConflictBatch),
     /// Writes a few objects that the server has refused again, without their references.
@@ -137,6 +139,8 @@ impl OverwriteSink {
     fn build_reference_step(&self, lane: &Lane, page: Page) -> Result<OverwriteStep> {
         let mut batch = self.references.begin(lane);
         self.references.append(&mut batch, &page)?;
+        // The step `AwaitAppends` has waited for the whole batch.
+        batch.end_append_wait();
         Ok(OverwriteStep::References(page, batch))
     }
 
@@ -182,6 +186,11 @@ impl Sink for OverwriteSink {
     }
 
     fn append(&self, batch: &mut OverwriteBatch, page: &Page) -> Result<Appetite> {
+        if batch.lane.intent.is_some() {
+            let mut lists = self.references.begin(&batch.lane);
+            self.references.append(&mut lists, page)?;
+            batch.steps.push_back(OverwriteStep::AwaitAppends(lists));
+        }
         let mut whole = self.whole.begin(&batch.lane);
         self.whole.append(&mut whole, page)?;
         batch.steps.push_back(OverwriteStep::Whole(whole));
@@ -194,10 +203,14 @@ impl Sink for OverwriteSink {
         let page = batch.page.as_ref().ok_or_else(unprepared)?;
         while let Some(step) = batch.steps.front_mut() {
             let (applied, next) = match step {
+                OverwriteStep::AwaitAppends(lists) => {
+                    Box::pin(self.references.wait_for_lost_appends(lists)).await?;
+                    (None, Vec::new())
+                }
                 OverwriteStep::Whole(whole) => {
                     let mut applied = Box::pin(self.whole.apply(whole)).await?;
                     let next = self.plan_references_and_retries(whole, page, &mut applied)?;
-                    (applied, next)
+                    (Some(applied), next)
                 }
                 OverwriteStep::WithoutReferences(part, objects) => {
                     self.record_pending_references(part)?;
@@ -206,14 +219,14 @@ impl Sink for OverwriteSink {
                     let unwritten = BTreeSet::from_iter(rejected.chain(&applied.left));
                     let written = part.only(|key| !unwritten.contains(key));
                     (
-                        applied,
+                        Some(applied),
                         vec![self.build_reference_step(&batch.lane, written)?],
                     )
                 }
                 OverwriteStep::References(part, references) => {
                     let applied = Box::pin(self.references.apply(references)).await?;
                     self.pending_references.remove(&part.keys)?;
-                    (applied, Vec::new())
+                    (Some(applied), Vec::new())
                 }
             };
             batch.done += batch
@@ -225,9 +238,10 @@ impl Sink for OverwriteSink {
             next.into_iter()
                 .rev()
                 .for_each(|it| batch.steps.push_front(it));
-            match &mut batch.applied {
-                Some(sum) => add_step_result(sum, applied),
-                None => batch.applied = Some(applied),
+            match (&mut batch.applied, applied) {
+                (Some(sum), Some(applied)) => add_step_result(sum, applied),
+                (None, applied) => batch.applied = applied,
+                (Some(_), None) => {}
             }
         }
         self.pending_references.remove(&page.keys)?;
@@ -249,6 +263,8 @@ fn progress_count_of_step(step: &OverwriteStep) -> usize {
         OverwriteStep::Whole(batch) | OverwriteStep::WithoutReferences(_, batch) => {
             ConflictSink::done(batch)
         }
-        OverwriteStep::References(_, batch) => ReferenceSink::done(batch),
+        OverwriteStep::AwaitAppends(batch) | OverwriteStep::References(_, batch) => {
+            ReferenceSink::done(batch)
+        }
     }
 }

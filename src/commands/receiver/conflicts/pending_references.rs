@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::between_passes::ChangedObjectsLookout;
 use crate::commands::live::handle::CollectionHandle;
@@ -20,6 +21,7 @@ use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::writing::direct_batch::write_page_with_retries;
+use crate::commands::receiver::writing::references::warn_of_outdated_indexes;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
@@ -116,6 +118,7 @@ pub(in crate::commands) async fn write_pending_references(
             )?);
             let live = CollectionHandle::new(session, &client, &name, &definition);
             failed = Box::pin(add_references_if_unchanged(
+                session,
                 &live,
                 folder,
                 guard,
@@ -145,6 +148,7 @@ pub(in crate::commands) async fn write_pending_references(
 /// Writes the recorded references in `ours` to the objects of the collection that have not changed since. Returns the
 /// number of objects that did not get all their references.
 async fn add_references_if_unchanged(
+    session: &Session,
     live: &CollectionHandle,
     folder: &Arc<JobFolder>,
     guard: Arc<IdentityGuard>,
@@ -157,7 +161,7 @@ async fn add_references_if_unchanged(
         live.clone(),
         hasher,
         false,
-        Some(reindexer),
+        Some(reindexer.clone()),
     )?);
     let mut tenants = Vec::from_iter(
         ours.keys()
@@ -175,10 +179,18 @@ async fn add_references_if_unchanged(
     };
     let lookout = Arc::new(ChangedObjectsLookout { existing, ours });
     let sink = ReferenceSink::new(client.clone(), &live.definition, Renames::default(), guard)?;
-    let sink = sink.with_overwrite_guard(Box::new(move |_| Ok(lookout.clone())));
+    let outdated = Arc::new(AtomicU64::new(0));
+    let sink = sink
+        .with_overwrite_guard(Box::new(move |_| Ok(lookout.clone())))
+        .with_reindexer(reindexer)
+        .counting_outdated_indexes_in(outdated.clone())
+        .stopping_at(live.policy.stop.clone());
+
     let scope = TenantScope::new(&live.policy, folder, client, &live.name);
     let work = Box::pin(write_page_with_retries(&live.policy, &sink, &page));
-    Ok(scope.with_tenants_active(&tenants, work).await?.len())
+    let incomplete = scope.with_tenants_active(&tenants, work).await?;
+    warn_of_outdated_indexes(session, &live.name, outdated.load(Ordering::Relaxed));
+    Ok(incomplete.len())
 }
 
 /// Presents recorded references as objects that have only their reference properties, so that a reference sink can

@@ -5,6 +5,7 @@
 //! have happened, and so whether the job must search for its objects. The searches and repairs are in `searchable`.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
@@ -29,6 +30,8 @@ const HAS_DAMAGED_GRAPHS: Note<bool> = Note::named("damaged graphs");
 pub(in crate::commands) struct IndexingState {
     /// Records the writes whose outcome is unknown, and has their objects indexed again.
     pub reindexer: Arc<Reindexer>,
+    /// The number of objects whose indexes an append of references has outdated, and of which nobody was warned yet.
+    pub outdated_objects: Arc<AtomicU64>,
     /// The server's uptime before the first write, by which a later restart is detected. Set only if the job has a rate
     /// limit.
     uptime: OnceLock<Option<Uptime>>,
@@ -59,6 +62,7 @@ impl IndexingState {
     ) -> Result<Self> {
         Ok(IndexingState {
             reindexer: reindexer_with_recorded_doubts(client, folder, definition)?,
+            outdated_objects: Arc::default(),
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),

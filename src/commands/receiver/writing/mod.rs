@@ -5,7 +5,7 @@
 
 pub(super) mod dangling_references;
 pub(super) mod direct_batch;
-mod references;
+pub(super) mod references;
 pub(super) mod replicas;
 pub(super) mod second_pass;
 pub(super) mod sinks;

@@ -1,4 +1,5 @@
-//! Tells whether a target has cross-references, and warns of existing objects that a merge has kept without theirs.
+//! Tells whether a target has cross-references, and warns of existing objects that a merge has kept without theirs, and
+//! of objects whose references could only be appended.
 //!
 //! A job writes objects first and references later. So an object without its references was either written by a job
 //! that was not finished, or by an application on purpose. Nothing tells the two apart, so a merge that keeps such an
@@ -11,6 +12,7 @@ use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
+use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::{CollectionName, Key, Tenant};
@@ -18,6 +20,24 @@ use crate::printed::{Flag, PrintedCommand};
 
 /// The maximum number of commands, one for each tenant, that the warning about missing references shows.
 const MAX_COMMANDS_IN_WARNING: usize = 3;
+
+/// Warns that `count` objects of a collection that indexes null states or times have got a list with a missing target.
+/// Such a list can only be appended, and indexing the object again does not correct every answer.
+pub(in crate::commands::receiver) fn warn_of_outdated_indexes(
+    session: &Session,
+    name: &CollectionName,
+    count: u64,
+) {
+    if count > 0 {
+        session.warn(&format!(
+            "{} of `{name}` with a reference to a missing object: the server keeps outdated null \
+             states or times for such objects, so aggregations with a filter can be wrong, and \
+             without a vector also filters and a time to live; to avoid that, restore the referred \
+             collection first",
+            counted(count, "object")
+        ));
+    }
+}
 
 impl Target<'_> {
     /// True if the target's schema has a property with cross-references. A schema that cannot be read gives false, but

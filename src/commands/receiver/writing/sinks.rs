@@ -82,7 +82,10 @@ impl SinkFactory<'_> {
             }));
         }
         reindexer.update_indexes_from(self.made)?;
-        Ok(sink.with_reindexer(reindexer.clone()))
+        Ok(sink
+            .with_reindexer(reindexer.clone())
+            .counting_outdated_indexes_in(target.indexing.outdated_objects.clone())
+            .stopping_at(target.session.context().policy.stop))
     }
 
     /// `None` if the job keeps no objects.
@@ -169,10 +172,8 @@ impl SinkFactory<'_> {
     /// Builds the sink with which the second pass adds references to the objects that the first pass has written.
     pub(super) fn reference_sink_for_written_objects(&self) -> Result<ReferenceSink> {
         let rules = self.target.rules;
-        let merge_appends = rules.merge
-            && rules.retried_since.is_none()
-            && !self.may_send_references_twice()
-            && !has_indexes_that_appends_miss(self.made)?;
+        let merge_appends =
+            rules.merge && rules.retried_since.is_none() && !self.may_send_references_twice();
         if !merge_appends {
             return self.second_pass_reference_sink();
         }
@@ -219,11 +220,4 @@ impl SinkFactory<'_> {
             sink.appending_to_new_objects()
         })
     }
-}
-
-/// True if the collection indexes null states or times. The server updates neither index when it appends references
-/// (1.39). Filters would then find the list null, and a time to live would count from an outdated time.
-fn has_indexes_that_appends_miss(definition: &Definition) -> Result<bool> {
-    let settings = &definition.value()?["invertedIndexConfig"];
-    Ok(settings["indexNullState"] == true || settings["indexTimestamps"] == true)
 }

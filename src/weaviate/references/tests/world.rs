@@ -7,26 +7,27 @@ use serde_json::{Value, json};
 use tokio::sync::RwLock;
 
 use crate::error::Result;
-use crate::job::{Bounds, Cursor, Lane};
+use crate::job::{Bounds, Cursor, Intent, Lane};
 use crate::model::{Beacon, CollectionName, Key, ObjectId, Renames, Tenant, Times};
 use crate::pipe::{Applied, Page, Sink, Visit, Walk};
 use crate::sandbox::{Sandbox, Settings};
 use crate::weaviate::references::ReferenceSink;
+use crate::weaviate::references::batch::ReferenceBatch;
 use crate::weaviate::{Client, Collection, Connection, Recognise, Role};
 
 /// The prefix of every collection name; omitted in the tests.
-pub(super) const PREFIX: &str = "ElysiactlLive";
+pub const PREFIX: &str = "ElysiactlLive";
 
-pub(super) fn name(name: &str) -> CollectionName {
+pub fn name(name: &str) -> CollectionName {
     CollectionName::parse(&format!("{PREFIX}{name}")).unwrap()
 }
 
-pub(super) fn id(number: u128) -> ObjectId {
+pub fn id(number: u128) -> ObjectId {
     ObjectId::from_u128(number)
 }
 
 /// An identity that never changes.
-pub(super) struct Known;
+pub struct Known;
 
 impl Recognise for Known {
     fn check_if_stale(&self) -> BoxFuture<'_, Result<()>> {
@@ -54,7 +55,7 @@ impl Recognise for Known {
 }
 
 /// A list of references to `Class/number`, or to a number without a class.
-pub(super) fn list(targets: &[&str]) -> Value {
+pub fn list(targets: &[&str]) -> Value {
     let reference = |target: &&str| {
         let (class, number) = target.rsplit_once('/').unwrap_or(("", target));
         let id = id(number.parse().unwrap());
@@ -69,10 +70,10 @@ pub(super) fn list(targets: &[&str]) -> Value {
 
 /// The objects that a source returns.
 #[derive(Clone, Default)]
-pub(super) struct Given(Vec<(Key, Value)>);
+pub struct Given(Vec<(Key, Value)>);
 
 impl Given {
-    pub(super) fn with(mut self, tenant: &str, number: u128, properties: Value) -> Self {
+    pub fn with(mut self, tenant: &str, number: u128, properties: Value) -> Self {
         let key = Key {
             tenant: Tenant::named(tenant),
             id: id(number),
@@ -81,7 +82,21 @@ impl Given {
         self
     }
 
-    pub(super) fn page(self) -> Page {
+    /// The batch of these objects, as if an earlier attempt had begun it.
+    pub fn into_repeated_batch(self, sink: &ReferenceSink) -> ReferenceBatch {
+        let mut lane = Lane::alone(Bounds::ALL_KEYS);
+        lane.intent = Some(Intent {
+            seq: 0,
+            end: Cursor::Start,
+            count: self.0.len() as u32,
+            hash: [0; 32],
+        });
+        let mut batch = sink.begin(&lane);
+        sink.append(&mut batch, &self.page()).unwrap();
+        batch
+    }
+
+    pub fn page(self) -> Page {
         Page {
             keys: self.0.iter().map(|(key, _)| key.clone()).collect(),
             objects: Arc::new(self),
@@ -108,19 +123,19 @@ impl Walk for Given {
 }
 
 /// A server with ten authors, ten books, and ten novels in each of two tenants.
-pub(super) struct World {
+pub struct World {
     sandbox: Option<Sandbox>,
     client: Arc<Client>,
 }
 
 /// The name, whether it has tenants, and the targets of its properties.
-pub(super) type Class = (
+pub type Class = (
     &'static str,
     bool,
     &'static [(&'static str, &'static [&'static str])],
 );
 
-pub(super) const CLASSES: [Class; 3] = [
+pub const CLASSES: [Class; 3] = [
     ("Author", false, &[]),
     (
         "Book",
@@ -139,7 +154,7 @@ pub(super) const CLASSES: [Class; 3] = [
     ),
 ];
 
-pub(super) fn definition((class, has_tenants, references): Class) -> Value {
+pub fn definition((class, has_tenants, references): Class) -> Value {
     let reference = |(property, targets): &(&str, &[&str])| {
         let targets = targets.iter().map(|target| name(target).to_string());
         let targets: Vec<String> = targets.collect();
@@ -152,18 +167,18 @@ pub(super) fn definition((class, has_tenants, references): Class) -> Value {
 }
 
 impl World {
-    pub(super) async fn new() -> Self {
+    pub async fn new() -> Self {
         let sandbox = Sandbox::start(Settings::default()).await.unwrap();
         let connection = sandbox.connection();
         World::at(&connection, Some(sandbox)).await
     }
 
-    pub(super) async fn real() -> Self {
+    pub async fn real() -> Self {
         let url = std::env::var("ELYSIACTL_TEST_URL").expect("ELYSIACTL_TEST_URL names the server");
         World::at(&Connection::to(&url), None).await
     }
 
-    pub(super) async fn at(connection: &Connection, sandbox: Option<Sandbox>) -> Self {
+    pub async fn at(connection: &Connection, sandbox: Option<Sandbox>) -> Self {
         let client = Arc::new(Client::new(connection, Role::Target).unwrap());
         let world = World { sandbox, client };
         world.remove().await;
@@ -183,18 +198,13 @@ impl World {
         clippy::disallowed_methods,
         reason = "the test has created the collection"
     )]
-    pub(super) async fn remove(&self) {
+    pub async fn remove(&self) {
         for (class, ..) in CLASSES {
             self.client.delete(&name(class)).await.unwrap();
         }
     }
 
-    pub(super) async fn store(
-        &self,
-        class: &str,
-        tenant: &str,
-        numbers: std::ops::RangeInclusive<u128>,
-    ) {
+    pub async fn store(&self, class: &str, tenant: &str, numbers: std::ops::RangeInclusive<u128>) {
         let object = |number| {
             let mut object = json!({"class": name(class).as_str(), "id": id(number).to_string(), "properties": {"title": "x"}});
             if !tenant.is_empty() {
@@ -213,7 +223,7 @@ impl World {
     }
 
     /// A sink that appends if the objects are new.
-    pub(super) async fn sink(&self, class: &str, is_new: bool) -> ReferenceSink {
+    pub async fn sink(&self, class: &str, is_new: bool) -> ReferenceSink {
         let sink = self.sink_with(class, Renames::default()).await;
         if is_new {
             sink.appending_to_new_objects()
@@ -222,7 +232,7 @@ impl World {
         }
     }
 
-    pub(super) async fn sink_with(&self, class: &str, renames: Renames) -> ReferenceSink {
+    pub async fn sink_with(&self, class: &str, renames: Renames) -> ReferenceSink {
         let collection = self.client.collection(&name(class)).await.unwrap();
         let Collection::Found(definition) = collection else {
             panic!("no collection {class}");
@@ -231,7 +241,7 @@ impl World {
     }
 
     /// The references of a property as `Class/number`; `None` if it is absent.
-    pub(super) async fn found(
+    pub async fn found(
         &self,
         class: &str,
         tenant: &str,
@@ -260,12 +270,12 @@ impl World {
         Some(list.iter().map(target).collect())
     }
 
-    pub(super) fn sandbox(&self) -> &Sandbox {
+    pub fn sandbox(&self) -> &Sandbox {
         self.sandbox.as_ref().unwrap()
     }
 
     /// The number of calls that append, replace and remove.
-    pub(super) fn calls(&self) -> [usize; 3] {
+    pub fn calls(&self) -> [usize; 3] {
         let objects = format!("/v1/objects/{PREFIX}");
         [
             ("POST", "/v1/batch/references"),
@@ -277,8 +287,8 @@ impl World {
 }
 
 /// Applies one page like the engine, and retries after every transient failure.
-pub(super) async fn write_in(lane: &Lane, sink: &ReferenceSink, given: Given) -> Applied {
-    let mut batch = sink.begin(lane);
+pub async fn write(sink: &ReferenceSink, given: Given) -> Applied {
+    let mut batch = sink.begin(&Lane::alone(Bounds::ALL_KEYS));
     sink.append(&mut batch, &given.page()).unwrap();
     for _ in 0..20 {
         match sink.apply(&mut batch).await {
@@ -287,8 +297,4 @@ pub(super) async fn write_in(lane: &Lane, sink: &ReferenceSink, given: Given) ->
         }
     }
     panic!("it does not come to an end");
-}
-
-pub(super) async fn write(sink: &ReferenceSink, given: Given) -> Applied {
-    write_in(&Lane::alone(Bounds::ALL_KEYS), sink, given).await
 }

@@ -1,0 +1,371 @@
+//! Every way to write a collection gives each reference once, and leaves the server's indexes right, although the
+//! server treats an append differently from every other write.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use support::program::{Ended, Moment, World};
+use uuid::Uuid;
+
+const APPEND: (&str, &str) = ("POST", "/v1/batch/references");
+const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Copy");
+const OUTDATED: &str = "of `Copy` with a reference to a missing object";
+/// The objects up to this one have no references, and are the targets of the others.
+const LAST_PLAIN: u128 = 3;
+const LAST: u128 = 7;
+const MISSING: u128 = 999;
+
+/// The ways to fill `Copy` with the objects of `Doc`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Way {
+    Restore,
+    Merge,
+    Replacement,
+    Copy,
+    MergingCopy,
+    Sync,
+}
+
+const WAYS: [Way; 6] = [
+    Way::Restore,
+    Way::Merge,
+    Way::Replacement,
+    Way::Copy,
+    Way::MergingCopy,
+    Way::Sync,
+];
+
+/// `Doc`, in which four objects have the same list, and the command that writes it to `Copy`.
+struct Scene {
+    world: World,
+    tenant: &'static str,
+    command: String,
+}
+
+fn beacons(class: &str, targets: &[u128]) -> Value {
+    let beacon = |id: &u128| json!({"beacon": format!("weaviate://localhost/{class}/{}", Uuid::from_u128(*id))});
+    targets.iter().map(beacon).collect()
+}
+
+impl Scene {
+    /// With tenants in the `schema`, the objects are in the tenant `a`. The object [`MISSING`] is deleted.
+    fn new(way: Way, schema: &Value, targets: &[u128]) -> Self {
+        let world = World::new(Settings {
+            modules: vec!["text2vec-ollama".to_owned()],
+            ..Settings::default()
+        });
+        let has_tenants = schema["multiTenancyConfig"].is_object();
+        let tenant = if has_tenants { "a" } else { "" };
+        let create = |class: &str| {
+            let mut schema = schema.clone();
+            schema["class"] = class.into();
+            schema["properties"] = json!([{"name": "next", "dataType": [class]}]);
+            let reply = support::post(world.sandbox.addr(), "/v1/schema", &schema.to_string());
+            assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
+            if has_tenants {
+                world.store().add_tenant(class, tenant, Activity::Hot);
+            }
+        };
+
+        create("Doc");
+        for id in [MISSING].into_iter().chain(1..=LAST) {
+            let mut object = json!({"class": "Doc", "tenant": tenant, "id": Uuid::from_u128(id), "vector": [1, id]});
+            if (LAST_PLAIN + 1..=LAST).contains(&id) {
+                object["properties"] = json!({"next": beacons("Doc", targets)});
+            }
+            let body = json!({"objects": [object]}).to_string();
+            let reply = support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
+            assert!(reply.contains("SUCCESS"), "{reply}");
+        }
+        let missing = Uuid::from_u128(MISSING);
+        world.store().put("Doc", tenant, missing, None);
+        // A copy reads objects that were just written once more.
+        world.store().advance_clock(Duration::from_mins(10));
+
+        if matches!(way, Way::Merge | Way::Replacement | Way::MergingCopy) {
+            create("Copy");
+        }
+        let restore = || {
+            let archive = world.run("col backup Doc -o out").path();
+            format!("col restore {} --name Copy", archive.display())
+        };
+        let command = match way {
+            Way::Restore => restore() + " --resume",
+            Way::Merge => restore() + " --merge --force --resume",
+            Way::Replacement => restore() + " --replace --force --resume",
+            Way::Copy => "col copy Doc Copy --resume".to_owned(),
+            Way::MergingCopy => "col copy Doc Copy --merge --force --resume".to_owned(),
+            Way::Sync => "col copy Doc Copy --sync".to_owned(),
+        } + " --workers 1";
+        Scene {
+            world,
+            tenant,
+            command,
+        }
+    }
+
+    fn run(&self) -> Ended {
+        self.world.run(&self.command)
+    }
+
+    /// Makes an append whose connection is cut continue for longer than a retry needs.
+    fn slow_down_cut_appends(&self) {
+        let pace = Duration::from_millis(150);
+        self.world.sandbox.faults().slow_down_cut_appends(pace);
+    }
+
+    fn cut_first_append(&self, fault: Fault) {
+        let rule = Rule::new(APPEND.0, APPEND.1, When::Nth(1..=1), fault);
+        self.world.sandbox.faults().add(rule);
+    }
+
+    /// Checks the lists and the vectors of `Copy`, once the server has finished every append.
+    #[track_caller]
+    fn assert_lists(&self, expected: &[u128]) {
+        let since = Instant::now();
+        while self.world.sandbox.faults().is_appending() {
+            assert!(since.elapsed().as_secs() < 60, "an append is stuck");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        for id in LAST_PLAIN + 1..=LAST {
+            let store = self.world.store();
+            let object = store.object("Copy", self.tenant, Uuid::from_u128(id));
+            let object = object.unwrap();
+            let properties: Value = serde_json::from_str(&object.properties).unwrap();
+            let references = properties["next"].as_array().into_iter().flatten();
+            let ids = references.filter_map(|it| it["beacon"].as_str()?.rsplit('/').next());
+            let ids = Vec::from_iter(ids.map(|id| Uuid::parse_str(id).unwrap().as_u128()));
+            assert_eq!(ids, expected, "object {id} after {}", self.command);
+            assert_eq!(object.vector.as_deref(), Some(&[1.0, id as f32][..]));
+        }
+    }
+
+    /// Checks that the server's filter for a null list matches only the objects without references.
+    #[track_caller]
+    fn assert_null_filter_is_right(&self) {
+        let filter = json!({"operator": "IsNull", "path": ["next"], "valueBoolean": true});
+        let body = json!({"match": {"class": "Copy", "where": filter}, "dryRun": true});
+        let path = format!("/v1/batch/objects?tenant={}", self.tenant);
+        let reply = support::send(
+            self.world.sandbox.addr(),
+            "DELETE",
+            &path,
+            &body.to_string(),
+        );
+        let expected = format!("\"matches\":{LAST_PLAIN},");
+        assert!(reply.contains(&expected), "{}: {reply}", self.command);
+    }
+
+    /// Lets an application change a list of `Copy` before each listing. Returns the number of listings.
+    fn keep_changing_a_list(&self) -> Arc<AtomicU64> {
+        let store = self.world.store().clone();
+        let listings = Arc::new(AtomicU64::new(0));
+        let count = listings.clone();
+        self.world.sandbox.on_request(move |request| {
+            let id = Uuid::from_u128(LAST);
+            if request.status.is_none()
+                && request.matches(LISTING.0, LISTING.1)
+                && let Some(object) = store.object("Copy", "", id)
+            {
+                let target = 1_000 + count.fetch_add(1, Ordering::Relaxed);
+                let mut object = (*object).clone();
+                let properties = json!({"next": beacons("Copy", &[target.into()])});
+                object.properties = properties.to_string().into();
+                store.put("Copy", "", id, Some(object));
+            }
+        });
+        listings
+    }
+}
+
+fn with_null_states() -> Value {
+    json!({"invertedIndexConfig": {"indexNullState": true}})
+}
+
+fn check_null_filter(way: Way) {
+    let scene = Scene::new(way, &with_null_states(), &[1, 2]);
+    assert!(!scene.run().with(0).has(OUTDATED));
+    scene.assert_lists(&[1, 2]);
+    scene.assert_null_filter_is_right();
+}
+
+#[test]
+fn a_restored_list_is_not_null_for_a_filter() {
+    check_null_filter(Way::Restore);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_way_to_write_a_list_leaves_it_null_for_a_filter() {
+    WAYS.into_iter().for_each(check_null_filter);
+}
+
+#[test]
+fn a_long_list_is_replaced_and_a_short_one_appended() {
+    for (length, appends) in [(100, 1), (101, 0)] {
+        let targets = vec![1; length];
+        let scene = Scene::new(Way::Merge, &json!({}), &targets);
+        scene.run().with(0);
+        scene.assert_lists(&targets);
+        assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), appends);
+    }
+}
+
+#[test]
+fn an_object_with_a_missing_target_is_indexed_again_and_counted() {
+    let scene = Scene::new(Way::Restore, &with_null_states(), &[1, MISSING]);
+    let ended = scene.run().with(0);
+    ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+    scene.assert_lists(&[1, MISSING]);
+    scene.assert_null_filter_is_right();
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_way_indexes_an_object_with_a_missing_target_again_also_in_a_tenant() {
+    let mut with_tenants = with_null_states();
+    with_tenants["multiTenancyConfig"] = json!({"enabled": true});
+    let tenant_ways = [Way::Restore, Way::Merge].map(|way| (way, &with_tenants, &[1][..]));
+    let without = with_null_states();
+    let other_ways = WAYS.map(|way| (way, &without, &[1, MISSING][..]));
+
+    for (way, schema, expected) in other_ways.into_iter().chain(tenant_ways) {
+        let scene = Scene::new(way, schema, &[1, MISSING]);
+        let ended = scene.run().with(0);
+        ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+        scene.assert_lists(expected);
+        scene.assert_null_filter_is_right();
+    }
+}
+
+#[test]
+fn a_missing_target_gets_no_warning_with_default_indexes() {
+    let scene = Scene::new(Way::Restore, &json!({}), &[1, MISSING]);
+    assert!(!scene.run().with(0).has(OUTDATED));
+    assert_eq!(scene.world.sandbox.count("PATCH", "/v1/objects/"), 0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_retry_overtakes_an_append_whose_connection_was_cut() {
+    for way in WAYS {
+        let scene = Scene::new(way, &json!({}), &[1, 2, 3]);
+        scene.slow_down_cut_appends();
+        scene.cut_first_append(Fault::ResetAfter);
+        scene.run().with(0);
+        scene.assert_lists(&[1, 2, 3]);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_resume_overtakes_the_append_of_a_killed_job() {
+    for way in WAYS {
+        let scene = Scene::new(way, &json!({}), &[1, 2, 3]);
+        scene.slow_down_cut_appends();
+        let world = &scene.world;
+        world.run_killed(&scene.command, 1, APPEND, Moment::After);
+        scene.run().with(0);
+        scene.assert_lists(&[1, 2, 3]);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_list_with_a_missing_target_is_not_sent_again_while_the_server_appends_it() {
+    let targets = [1, 2, 3, MISSING, 1, 2, 3, 1, 2, 3];
+    for (way, is_killed) in [(Way::Restore, false), (Way::Merge, true)] {
+        let scene = Scene::new(way, &with_null_states(), &targets);
+        scene.slow_down_cut_appends();
+        if is_killed {
+            let world = &scene.world;
+            world.run_killed(&scene.command, 1, APPEND, Moment::After);
+        } else {
+            scene.cut_first_append(Fault::ResetAfter);
+        }
+
+        let ended = scene.run().with(0);
+        ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+        scene.assert_lists(&targets);
+        scene.assert_null_filter_is_right();
+        assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 4);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_overwrite_waits_for_its_list_with_a_missing_target() {
+    let targets = [1, 2, 3, MISSING, 1, 2, 3, 1, 2, 3];
+    let scene = Scene::new(Way::Merge, &json!({}), &targets);
+    let older = |id| json!({"class": "Copy", "id": Uuid::from_u128(id), "vector": [9, 9]});
+    let body = json!({"objects": Vec::from_iter((1..=LAST).map(older))});
+    let world = &scene.world;
+    support::post(world.sandbox.addr(), "/v1/batch/objects", &body.to_string());
+
+    scene.slow_down_cut_appends();
+    world.run_killed(&scene.command, 1, APPEND, Moment::After);
+    scene.run().with(0);
+    scene.assert_lists(&targets);
+}
+
+#[test]
+fn an_append_that_has_never_arrived_is_awaited_once_and_not_repeated() {
+    let listings = [Fault::ResetAfter, Fault::ResetBefore].map(|fault| {
+        let scene = Scene::new(Way::Restore, &json!({}), &[1, 2]);
+        scene.cut_first_append(fault);
+        scene.run().with(0);
+        scene.assert_lists(&[1, 2]);
+        assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 1);
+        scene.world.sandbox.count(LISTING.0, LISTING.1)
+    });
+    assert_eq!(listings[1], listings[0] + 1);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_signal_ends_the_wait_for_a_list_that_keeps_changing() {
+    let scene = Scene::new(Way::Restore, &json!({}), &[1, 2]);
+    let world = &scene.world;
+    world.run_killed(&scene.command, 1, APPEND, Moment::Before);
+    let listings = scene.keep_changing_a_list();
+
+    let running = world.start(&scene.command);
+    while listings.load(Ordering::Relaxed) < 3 {
+        assert!(!running.ends_within(Duration::from_millis(5)));
+    }
+    running.signal(Signal::TERM);
+    running.wait().with(4);
+    assert_eq!(world.sandbox.count("PUT", "/v1/objects/"), 0);
+    assert!(listings.load(Ordering::Relaxed) < 10);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_attempt_that_is_stopped_in_its_first_pause_still_writes_its_batch() {
+    let scene = Scene::new(Way::Restore, &json!({}), &[1, 2]);
+    let world = &scene.world;
+    world.run_killed(&scene.command, 1, APPEND, Moment::Before);
+
+    let lists = format!(
+        "{}&limit=4&after={}",
+        LISTING.1,
+        Uuid::from_u128(LAST_PLAIN)
+    );
+    let running = world.start_held(&scene.command, 1, (LISTING.0, &lists));
+    running.signal(Signal::TERM);
+    world.sandbox.faults().clear();
+    running.wait().with(4);
+    scene.assert_lists(&[1, 2]);
+}
+
+#[test]
+fn removing_a_list_with_a_missing_target_keeps_the_vector() {
+    let schema = json!({"vectorizer": "text2vec-ollama", "multiTenancyConfig": {"enabled": true}});
+    let scene = Scene::new(Way::Restore, &schema, &[1, MISSING]);
+    scene.run().with(0);
+    scene.assert_lists(&[1]);
+}
