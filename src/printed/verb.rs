@@ -20,6 +20,8 @@ pub(crate) enum Verb {
     Verify,
     Health,
     Status,
+    /// `config init --force`, which changes a profile.
+    ChangeProfile,
     ListArchives,
     Prune,
     Drill,
@@ -52,6 +54,7 @@ impl Verb {
             Verb::Verify => " col verify",
             Verb::Health => " health",
             Verb::Status => " status",
+            Verb::ChangeProfile => " config init --force",
             Verb::ListArchives => " backups ls",
             Verb::Prune => " backups prune",
             Verb::Drill => " backups drill",
@@ -81,7 +84,7 @@ impl Verb {
             | Verb::FinishJob
             | Verb::PruneJobs => vec![&places.jobs],
             Verb::CancelDamagedJob => vec![&server.profile, &server.connection, &places.jobs],
-            Verb::Prune => vec![&server.profile],
+            Verb::Prune | Verb::ChangeProfile => vec![&server.profile],
             Verb::ListArchives => vec![&places.archives, &server.profile],
             // A drill runs on another server.
             Verb::Drill | Verb::Verify => vec![&server.profile, &server.keys],

@@ -126,3 +126,23 @@ fn the_line_carries_certificates_and_proxies_but_no_password() {
     assert!(!ended.stderr.contains("warning"), "{ended:#?}");
     assert!(command_in(&ended).contains(" --env-file /"), "{ended:#?}");
 }
+
+#[test]
+fn a_key_that_cron_lacks_is_named_beside_the_lines_with_a_command_that_stores_it() {
+    let world = World::new(Settings {
+        api_key: Some("hush".to_owned()),
+        ..Settings::default()
+    });
+    world.store().fill("Article", 3, 4, 1);
+    install(&world);
+    let program = "WEAVIATE_API_KEY=hush bin/elysiactl";
+    let init = shell(&world, &format!("{program} config init -o vault 2>&1"));
+    let (before, warning) = init.stdout.split_once("warning: ").unwrap();
+    assert!(before.contains("30 2 * * * "), "{init:#?}");
+    let advised = "config init --force --api-key-file FILE";
+    assert!(warning.contains(advised), "{init:#?}");
+
+    let init = shell(&world, &format!("echo hush > FILE; {program} {advised}"));
+    assert!(!init.has("warning"), "{init:#?}");
+    run_as_cron(&init);
+}

@@ -10,6 +10,9 @@ use crate::cli::config::profile::ProfileSettings;
 use crate::cli::flags::{Environment, env_file};
 use crate::commands::quoted;
 use crate::error::{IoContext as _, Result};
+use crate::journal::KeyFrom;
+use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::storage;
 
 const DIRECTORY_VARIABLES: [&str; 2] = ["XDG_CONFIG_HOME", "XDG_STATE_HOME"];
 
@@ -61,11 +64,42 @@ pub(super) fn build_crontab_lines(
     })
 }
 
-/// Warns that the backup needs something from the variables of this shell.
-pub(super) fn warn_of_shell_dependency(run: &CommandContext, needed: &str) {
-    run.screen.warn(&format!(
-        "the scheduled backup needs {needed}, and cron has none of this shell's variables; --env-file reads them from a file"
-    ));
+/// Warns of the secrets that the trial has taken from the variables of this shell, and that the lines lack: the API `key`,
+/// and the credentials for the destination `place`. Call it right after the lines are printed.
+pub(super) fn warn_of_shell_dependencies(run: &CommandContext, key: &KeyFrom, place: &Path) {
+    let environment = &run.environment;
+    let warn = |needed: &str, advice: &str| {
+        run.screen.warn(&format!(
+            "the scheduled backup needs {needed}, and cron has none of this shell's variables; {advice}"
+        ))
+    };
+    let is_of_shell = |name: &str| env_file::variable_from_shell(environment, name).is_some();
+
+    if let KeyFrom::Variable(key) = key
+        && let Some(address) = address_variable(environment)
+        && (is_of_shell(key) || is_of_shell(address))
+    {
+        let file = Flag::Repeated("api-key-file".to_owned(), "FILE".to_owned());
+        let init = PrintedCommand::new(Verb::ChangeProfile).with([file]);
+        warn(
+            &format!("`{key}` and `{address}`"),
+            &format!(
+                "write the key into a file and run `{init}`, or pass the variables with --env-file"
+            ),
+        );
+    }
+    if storage::is_remote(place) && environment.get(env_file::USED_PATH_VARIABLE).is_none() {
+        warn(
+            "the credentials of the object store",
+            "--env-file reads them from a file",
+        );
+    }
+}
+
+/// The name of the variable that is set to the address of the server.
+pub(super) fn address_variable(environment: &Environment) -> Option<&'static str> {
+    let mut names = env_file::ADDRESSES.iter().copied();
+    names.find(|it| environment.get(it).is_some())
 }
 
 /// The `NAME=VALUE` assignments that a crontab line needs, each followed by a space.

@@ -14,9 +14,9 @@ use crate::cli::config::edit::ProfileEdit;
 use crate::cli::config::profile::ProfileSettings;
 use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, require_profile_if_named};
 use crate::cli::confirm::Input;
+use crate::cli::flags::Environment;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::setup::InitArgs;
-use crate::cli::flags::{Environment, env_file};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::{BackupTrial, check_destination_not_vanished, mark_as_backup_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
@@ -80,13 +80,11 @@ pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<Command
     }
     let written = require_profile_if_named(Some(name), &edit.applied_to(&run.environment))?;
     edit.save()?;
-    if storage::is_remote(place) && run.environment.get(env_file::USED_PATH_VARIABLE).is_none() {
-        cron::warn_of_shell_dependency(run, "the credentials of the object store");
-    }
     if is_append_only {
         run.screen.note("these backups delete nothing; apply the retention with `backups prune`, and with credentials that may delete");
     }
     print_saved_profile(run, name, &edit.path, written)?;
+    cron::warn_of_shell_dependencies(run, &settings.reached().key, place);
     Ok(CommandOutcome::default())
 }
 
@@ -366,21 +364,14 @@ fn trial_connection(run: &CommandContext, settings: &Settings) -> Result<Connect
             header.name
         )));
     }
-    if let KeyFrom::Variable(key) = &reached.key {
-        // A key in the environment is sent to the server of a profile only if the environment names that server, too.
-        let Some(address) = env_file::ADDRESSES
-            .iter()
-            .find(|it| run.environment.get(it).is_some())
-        else {
-            return Err(
-                usage_error_nothing_changed(format!("the key in `{key}` is not stored"))
-                    .with_hint("write it into a file, and pass --api-key-file"),
-            );
-        };
-        let is_of_shell = |name| env_file::variable_from_shell(&run.environment, name).is_some();
-        if is_of_shell(key.as_str()) || is_of_shell(address) {
-            cron::warn_of_shell_dependency(run, &format!("`{key}` and `{address}`"));
-        }
+    // A key in the environment is sent to the server of a profile only if the environment names that server, too.
+    if let KeyFrom::Variable(key) = &reached.key
+        && cron::address_variable(&run.environment).is_none()
+    {
+        return Err(
+            usage_error_nothing_changed(format!("the key in `{key}` is not stored"))
+                .with_hint("write it into a file, and pass --api-key-file"),
+        );
     }
     settings.connect()
 }
