@@ -1,8 +1,14 @@
 //! Hints for words that are right in other programs, or in another command of this one.
 
-use clap::Command;
+use std::ffi::OsString;
 
+use clap::Command;
+use clap::error::{ContextKind, ErrorKind};
+
+use super::draft::DraftCommandLine;
 use super::suggestions::is_safe_to_suggest;
+use super::{Environment, error_context_text};
+use crate::printed::quoted;
 
 /// Command names that users know from other programs, each with the command or flag that does the same in elysiactl.
 const UNKNOWN_COMMAND_HINTS: [(&str, &str); 8] = [
@@ -70,15 +76,18 @@ pub(super) fn hint_for_unknown_flag(command: &str, typed: &str) -> Option<String
         "--tenant" | "--where" | "--ids" if command.ends_with(" col rm") => {
             "this command deletes whole collections; `elysiactl col clear` deletes selected objects"
         }
+        "--backup-to" if command.ends_with(" col rm") => {
+            "to back a collection up and then delete it, run `elysiactl col clear --delete-schema --backup-to <DEST> <NAME>`"
+        }
         "-o" | "--output" => "for output as JSON, pass --json",
         "--host" | "--port" => "pass the whole address, such as --url http://localhost:8080",
         "--as" | "--rename" if command.ends_with(" restore") => {
             "--name sets the collection to restore into"
         }
-        "--target" if command.ends_with(" restore") => {
+        "--target" | "--to" if command.ends_with(" restore") => {
             "--name sets the collection to restore into, and --url its server"
         }
-        "--target" if command.ends_with(" backup") => {
+        "--target" | "--to" if command.ends_with(" backup") => {
             "--output sets the folder or the bucket for the archives"
         }
         "--target" if has("--target-url") => {
@@ -114,6 +123,56 @@ pub(super) fn hint_for_unknown_flag(command: &str, typed: &str) -> Option<String
         }
     };
     Some(advice.to_owned())
+}
+
+/// The hint for refused `words` whose names and flags are each known, but do not go together like this.
+pub(super) fn hint_for_misplaced_name(
+    words: &[OsString],
+    environment: &Environment,
+) -> Option<String> {
+    let error = super::command().try_get_matches_from(words).err()?;
+    let is_about = |argument: &str| {
+        [ContextKind::InvalidArg, ContextKind::PriorArg]
+            .iter()
+            .any(|kind| error_context_text(&error, *kind).contains(argument))
+    };
+    let line = DraftCommandLine::of(words, environment)?;
+    match error.kind() {
+        ErrorKind::ArgumentConflict if is_about("[FILE]") => hint_for_argument_beside_all(&line),
+        ErrorKind::MissingRequiredArgument if is_about("--to ") => hint_for_named_copy(&line),
+        _ => None,
+    }
+}
+
+/// The hint for `col restore WORD --all`; `None` for any other command line.
+fn hint_for_argument_beside_all(line: &DraftCommandLine<'_>) -> Option<String> {
+    if line.path != "col restore" || !line.is_on_command_line("all") {
+        return None;
+    }
+    let word = quoted(line.positional_arguments().first()?);
+    Some(format!(
+        "if that is the folder or the bucket with the archives, write --from {word}; \
+         to restore only some collections, write --latest in the place of --all"
+    ))
+}
+
+/// The hint for `col copy OLD --name NEW` without `--to`; `None` for any other command line.
+fn hint_for_named_copy(line: &DraftCommandLine<'_>) -> Option<String> {
+    if line.path != "col copy" || !line.is_on_command_line("name") {
+        return None;
+    }
+    let [source] = &line.positional_arguments()[..] else {
+        return None;
+    };
+    let name = line.typed_or_environment_value("name")?;
+    let new = name.split_once('=').map_or(name.as_str(), |(_, new)| new);
+    // The copy stays on the server of its source.
+    let profile = source.rfind(':').map_or("", |colon| &source[..=colon]);
+    Some(format!(
+        "name the copy after its source, as in `elysiactl col copy {} {}`; for another server, add --to <SERVER>",
+        quoted(source),
+        quoted(&format!("{profile}{new}"))
+    ))
 }
 
 /// The commands that have this flag.

@@ -95,8 +95,9 @@ impl CommandLine {
         words: impl IntoIterator<Item = OsString>,
         environment: &Environment,
     ) -> Result<Self, Refusal> {
-        let layered =
-            environment::parse_with_environment(&command(), Vec::from_iter(words), environment)?;
+        let words = Vec::from_iter(words);
+        let layered = environment::parse_with_environment(&command(), words.clone(), environment)
+            .map_err(|refusal| with_guessed_hint(refusal, &words, environment))?;
         let mut cli = Cli::from_arg_matches(&layered.matches)
             .map_err(|error| refusal_from_clap_error(&error))?;
         match &mut cli.command {
@@ -144,6 +145,17 @@ pub fn wants_json(words: &[OsString], environment: &Environment) -> bool {
         || environment
             .get("ELYSIACTL_JSON")
             .is_some_and(environment::is_true)
+}
+
+/// Gives the `refusal` of these `words` a better hint, if they show what the user has meant.
+fn with_guessed_hint(refusal: Refusal, words: &[OsString], environment: &Environment) -> Refusal {
+    let Refusal::Usage(error) = refusal else {
+        return refusal;
+    };
+    Refusal::Usage(match guesses::hint_for_misplaced_name(words, environment) {
+        Some(hint) => error.with_hint(hint),
+        None => error,
+    })
 }
 
 /// Turns clap's error into the help or version text to print, or into a usage error with a hint.

@@ -203,3 +203,27 @@ fn a_check_of_an_archive_is_sent_to_verify() {
     }
     world.run("col check latest").with(0);
 }
+
+#[test]
+fn a_flag_of_another_command_leads_to_the_words_of_this_one() {
+    let world = World::with(0);
+    for (words, expected) in [
+        ("restore vault --all", "write --from vault;"),
+        ("restore --all s3://b/f --verify", "write --from s3://b/f;"),
+        ("restore --latest Note --to N3", "--name sets"),
+        ("backup Note --to vault", "--output sets"),
+        ("copy Note --name Note3", "col copy Note Note3`"),
+        (
+            "copy --name Note=Note3 old:Note",
+            "col copy old:Note old:Note3`",
+        ),
+        ("copy A B --name A=C", "add --to <SERVER>"),
+        (
+            "rm Note --backup-to vault",
+            "col clear --delete-schema --backup-to",
+        ),
+    ] {
+        let hint = hint(&world, &format!("col {words}"), 2);
+        assert!(hint.contains(expected), "{words}: {hint}");
+    }
+}
