@@ -120,7 +120,7 @@ pub(crate) fn check_freshness_of_collections(
         .map_err(as_stale)?;
     stock
         .refuse_unmatched_patterns(&choices, &scope.collections)
-        .map_err(as_stale)?;
+        .map_err(|error| as_stale(stock.listing.hint_at_unlisted(&*stock.storage, error)))?;
     let mut all = BTreeMap::new();
     let mut files = BTreeSet::new();
     for choice in &choices {

@@ -1,5 +1,5 @@
-//! Names what may hold a user's objects at a destination, although no listing has it: unfinished archives, and the backups
-//! of other programs.
+//! Names what may hold a user's objects at a destination, although no listing has it: unfinished archives, the backups
+//! of other programs, and archives in subfolders.
 //!
 //! They are never chosen, pruned or counted as protection. The remarks only lead the user to them, so a file that cannot
 //! be examined is passed over.
@@ -17,6 +17,9 @@ use crate::storage::Storage;
 
 /// The number of other files and folders that are examined, because each may take a request.
 const MOST_EXAMINED: usize = 100;
+
+/// The number of levels of subfolders that are searched for archives, which is enough for `2026/03/02`.
+const MOST_LEVELS: usize = 3;
 
 /// The size in bytes up to which a JSON file is read, to tell a backup from a file with settings.
 const SMALL_FILE: u64 = 64 << 10;
@@ -82,7 +85,41 @@ impl Listing {
                 PrintedCommand::of(Verb::Restore, printed::absolute(&storage.path(last)))
             ));
         }
+        // Beside archives, a subfolder usually has another purpose.
+        if self.archives.is_empty()
+            && let Some(folder) = self.last_subfolder_with_archives(storage)
+        {
+            let from = Flag::From(storage.path(&folder).display().to_string());
+            remarks.push(format!(
+                "archives in subfolders are neither listed nor chosen; for the last subfolder that has some, pass{from}"
+            ));
+        }
         remarks
+    }
+
+    /// The key of the subfolder with the newest archive, judged by names alone. The search begins with the last names, because
+    /// it is limited.
+    fn last_subfolder_with_archives(&self, storage: &dyn Storage) -> Option<String> {
+        let mut open = self.others.clone();
+        let mut found = Vec::new();
+        for _ in 0..MOST_EXAMINED {
+            let Some(folder) = open.pop() else { break };
+            let entries = storage.list(&folder).unwrap_or_default();
+            let names = entries.iter().map(|(name, _)| name);
+            let visible = names.filter(|it| !it.starts_with('.'));
+            let archives = visible
+                .clone()
+                .filter_map(|it| Entry::from_archive_name(it));
+            match archives.map(|it| it.timestamp).max() {
+                Some(newest) => found.push((newest, folder)),
+                None if folder.split('/').count() < MOST_LEVELS => {
+                    let may_be_folders = visible.filter(|it| !it.contains('.'));
+                    open.extend(may_be_folders.map(|name| format!("{folder}/{name}")));
+                }
+                None => {}
+            }
+        }
+        found.into_iter().max().map(|(_, folder)| folder)
     }
 
     /// True if no good archive of its collection is older than the `unfinished` one.

@@ -227,3 +227,37 @@ fn a_flag_of_another_command_leads_to_the_words_of_this_one() {
         assert!(hint.contains(expected), "{words}: {hint}");
     }
 }
+
+#[test]
+fn a_folder_with_a_subfolder_for_each_night_leads_to_the_last_one() {
+    let world = filled(&["Article"]);
+    for folder in [
+        "backups/2026-03-01",
+        "backups/2026-03-02",
+        "deep/2026/03/02",
+    ] {
+        world.run(&format!("col backup --all -o {folder}")).with(0);
+    }
+    std::fs::create_dir(world.at("backups/2026-03-03")).unwrap();
+    let last = "--from backups/2026-03-02";
+    for (words, expected) in [
+        ("col restore --all --from backups", last),
+        ("col restore --latest Article --from backups", last),
+        ("col restore latest:Article --from backups", last),
+        ("col restore --all --from deep", "--from deep/2026/03/02"),
+    ] {
+        let hint = hint(&world, words, 10);
+        assert!(hint.trim_end().ends_with(expected), "{words}: {hint}");
+    }
+    world
+        .run("backups ls --from backups")
+        .with(0)
+        .assert_says(last);
+    let check = world
+        .run("backups check Article --from backups --max-age 1d")
+        .with(13);
+    check.assert_says(last);
+
+    world.run("col backup --all -o backups").with(0);
+    assert!(!world.run("backups ls").with(0).has("subfolder"));
+}
