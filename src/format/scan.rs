@@ -19,6 +19,9 @@ pub struct Scanner<R> {
     at: usize,
     end: usize,
     before: u64,
+    /// The number of the line at the offset `counted` of the buffer.
+    line: u64,
+    counted: usize,
 }
 
 impl<R: Read> Scanner<R> {
@@ -30,12 +33,22 @@ impl<R: Read> Scanner<R> {
             at: 0,
             end: 0,
             before: 0,
+            line: 1,
+            counted: 0,
         }
     }
 
     /// The number of bytes consumed.
     pub fn position(&self) -> u64 {
         self.before + self.at as u64
+    }
+
+    /// The number of the line that has the next byte, from 1. Each byte is looked at once, while it is in the buffer.
+    pub(crate) fn line(&mut self) -> u64 {
+        let consumed = &self.buffer[self.counted..self.at];
+        self.line += memchr::memchr_iter(b'\n', consumed).count() as u64;
+        self.counted = self.at;
+        self.line
     }
 
     /// Skips the input up to the byte offset `position`. Fails if the input ends before it.
@@ -59,6 +72,8 @@ impl<R: Read> Scanner<R> {
     }
 
     fn fill(&mut self) -> Result<()> {
+        self.line();
+        self.counted = 0;
         self.before += self.end as u64;
         self.at = 0;
         self.end = 0;
@@ -267,6 +282,7 @@ mod tests {
         scanner.token(b']').unwrap();
         assert_eq!(scanner.peek_token().unwrap(), None);
         assert_eq!(scanner.position(), text.len() as u64);
+        assert_eq!(scanner.line(), values.len() as u64);
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod addresses;
 mod archives;
 mod basics;
 mod blocked;
+mod broken_lines;
 mod cautions;
 mod checks;
 mod commands;

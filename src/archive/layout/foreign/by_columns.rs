@@ -2,6 +2,12 @@
 
 use std::ops::Range;
 
+use serde::de::IgnoredAny;
+
+use super::convert::Row;
+use super::json_text::JsonScanner;
+use super::text::{ListShape, each_member, next_object};
+use crate::error::Result;
 use crate::format::values::json::{JsonObjectWriter, MAX_COLUMNS, elements_of, members_of};
 
 /// The maximum size of a JSON text that is read as a column-oriented table, in bytes.
@@ -63,4 +69,21 @@ impl ColumnOrientedTable {
         }
         Some(row.close())
     }
+}
+
+/// Reads a text that looks like a column-oriented table and is none, and fails for its first cell that is not JSON.
+pub(super) fn check_cells_are_json(text: &mut JsonScanner) -> Result<()> {
+    each_member(text, |text, _| {
+        let (opening, shape) = match text.peek_token()? {
+            Some(b'[') => (b'[', ListShape::Array),
+            Some(b'{') => (b'{', ListShape::Map),
+            _ => return text.value(&mut Vec::new()),
+        };
+        text.token(opening)?;
+        let mut cell = Row::default();
+        while next_object(text, shape, cell.number, &mut cell)? {
+            text.parse_last::<IgnoredAny>(&cell.text)?;
+        }
+        Ok(())
+    })
 }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::outline::{DocumentStructure, OBJECT_LIST_NAMES, ObjectList};
+use super::outline::{DocumentStructure, ObjectList};
 use super::source::{ForeignSource, SourceKind};
+use super::text::OBJECT_LIST_NAMES;
 use super::{Reading, file_names};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::{list_first_names_for_message, short_excerpt};
@@ -87,7 +88,11 @@ pub(super) fn choose_collection_by_file_name(
 
 fn definitions_in(outline: &DocumentStructure) -> Result<Vec<Definition>> {
     let schema = outline.schema.as_deref().filter(|schema| *schema != "null");
-    schema.map_or(Ok(Vec::new()), Definition::all_in)
+    let all = schema.map_or(Ok(Vec::new()), Definition::all_in);
+    all.map_err(|error| match outline.schema_start {
+        Some(start) => start.locate(error),
+        None => error,
+    })
 }
 
 fn names_of(definitions: &[Definition]) -> Result<BTreeSet<CollectionName>> {

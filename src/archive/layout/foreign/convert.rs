@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use serde_json::value::RawValue;
 
 use super::columns::ObservedColumns;
+use super::json_text::{TextPosition, without_parser_position};
 use super::mapping::ColumnMapping;
 use crate::archive::wrong_class::class_of;
 use crate::error::{Error, Kind, Result};
@@ -37,6 +38,8 @@ pub(super) struct Row {
     pub file: String,
     /// The object's line in a table of text, else its place among the objects, from 1.
     pub number: u64,
+    /// Where the object begins, if its file is a JSON text.
+    pub start: Option<TextPosition>,
     /// Why the object cannot be restored, if its reader knows that already.
     pub fault: Option<String>,
     /// True if the row's first member is an index that only the metadata of its file has.
@@ -56,6 +59,32 @@ impl Row {
         match self.file.as_str() {
             "" => format!("{word} {}", self.number),
             file => format!("{word} {} of `{file}`", self.number),
+        }
+    }
+
+    /// Adds the position of the row to an `error` about it.
+    pub fn locate(&self, error: Error) -> Error {
+        let reason = without_parser_position(error.message());
+        let error = Error::new(error.kind(), reason).with_hint_of(&error);
+        match self.start {
+            Some(start) => {
+                self.within_file(start.locate(error.within(format_args!("object {}", self.number))))
+            }
+            None => error.within(self.describe_position()),
+        }
+    }
+
+    /// The error for a row of a JSON text that is not JSON.
+    pub fn find_syntax_error(&self) -> Option<Error> {
+        let error = self.start?.find_syntax_error(&self.text)?;
+        Some(self.within_file(error))
+    }
+
+    /// Adds the row's file to an `error`, if a folder is read.
+    pub fn within_file(&self, error: Error) -> Error {
+        match self.file.as_str() {
+            "" => error,
+            file => error.within(format_args!("`{file}`")),
         }
     }
 
@@ -127,11 +156,14 @@ impl Converter {
         row: &'a Row,
         seen: Option<&mut ObservedColumns>,
     ) -> Result<ConvertedObject<'a>> {
-        let error = match members_of(&row.text) {
-            Ok(members) => return self.convert_members(row, members, seen),
-            Err(error) => error,
+        let mut converted = match members_of(&row.text) {
+            Ok(members) => self.convert_members(row, members, seen)?,
+            Err(error) => self.reject_non_finite_numbers(row, seen).ok_or(error)?,
         };
-        self.reject_non_finite_numbers(row, seen).ok_or(error)
+        if let (Some(refusal), Some(start)) = (&mut converted.refusal, row.start) {
+            *refusal += &format!(" (line {})", start.line);
+        }
+        Ok(converted)
     }
 
     /// True if the object belongs to another collection that is restored from the same file.

@@ -71,19 +71,17 @@ pub(super) struct ObjectListStatistics {
 }
 
 impl ObjectListStatistics {
-    /// Converts one object, and adds the result to the findings.
-    pub fn add(&mut self, converter: &Converter, row: &Row) {
-        if self.failure.is_none()
-            && let Err(error) = self.try_add(converter, row)
-        {
-            self.failure = Some(Arc::new(
-                error.within(format_args!("object {}", self.objects)),
-            ));
-        }
+    /// Converts one object, and adds the result to the findings. After a `failure`, the object is only counted.
+    pub fn add(&mut self, converter: &Converter, row: &Row) -> Result<()> {
+        let added = match self.failure {
+            None => self.try_add(converter, row),
+            Some(_) => Ok(()),
+        };
         if self.objects == 0 && row.text.len() <= MAX_SAMPLE_BYTES {
             self.sample = Some(row.clone());
         }
         self.objects += 1;
+        added
     }
 
     fn try_add(&mut self, converter: &Converter, row: &Row) -> Result<()> {

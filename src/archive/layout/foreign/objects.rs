@@ -4,9 +4,10 @@
 use std::sync::Arc;
 
 use super::convert::{Converter, Row};
+use super::json_text::JsonScanner;
 use super::outline::ListLocation;
 use super::source::{ForeignSource, MultiFileRowReader};
-use super::text::{JsonScanner, next_object};
+use super::text::next_object;
 use crate::archive::layout::lines::{has_room, page_from_lines, push_or_reject_wrong_class};
 use crate::archive::layout::{UnitPage, UnitReader};
 use crate::error::Result;
@@ -122,7 +123,7 @@ impl UnitReader for ForeignObjectReader {
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) && self.next()? {
             self.push_current_object(&mut lines, &mut unreadable)
-                .map_err(|error| error.within(format_args!("object {}", self.ordinal - 1)))?;
+                .map_err(|error| self.row.locate(error))?;
         }
         Ok(page_from_lines(lines, unreadable))
     }

@@ -3,21 +3,25 @@
 //! Objects stand in lists: an array, an object that has them by id, or the text itself with one object after another. A
 //! list may lie below other names, such as `data.Get.Article`.
 
+use std::sync::Arc;
+
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::convert::{Converter, Row};
 use super::findings::ObjectListStatistics;
+use super::json_text::{JsonScanner, TextPosition};
+use super::sequence::{MAX_FIRST_OBJECT_BYTES, is_object_sequence};
 use super::source::ForeignSource;
-use super::text::{JsonScanner, ListShape, invalid_json_error, next_object, read_member_name};
-use crate::error::{Error, Result};
-use crate::format::values::json::{members_of, short_excerpt};
-use crate::format::{Scanner, damaged, none_if_malformed};
+use super::text::{
+    BROKEN_LINE_HINT, ListShape, OBJECT_LIST_NAMES, each_member, next_object, read_member_name,
+};
+use crate::error::{Error, Kind, Result};
+use crate::format::values::json::short_excerpt;
+use crate::format::{damaged, none_if_malformed};
 
 /// The maximum depth of nested members in which lists are searched.
 const MAX_DEPTH: usize = 4;
-/// The maximum size in bytes of the first object in a file that has one object after another.
-const MAX_FIRST_OBJECT_BYTES: u64 = 16 << 20;
 /// Members that documents of ours have beside the objects.
 const ARCHIVE_MEMBER_NAMES: [&str; 8] = [
     "tenants",
@@ -28,19 +32,6 @@ const ARCHIVE_MEMBER_NAMES: [&str; 8] = [
     "definition_at_end",
     "other_tenants",
     "integrity",
-];
-
-/// The member names under which other programs commonly store their list of objects.
-pub(super) const OBJECT_LIST_NAMES: [&str; 9] = [
-    "objects",
-    "data",
-    "documents",
-    "items",
-    "records",
-    "rows",
-    "results",
-    "entries",
-    "collections",
 ];
 
 /// Members with which a reply says that another page follows.
@@ -76,6 +67,8 @@ pub(super) struct ObjectList {
 pub(super) struct DocumentStructure {
     pub metadata: Option<String>,
     pub schema: Option<String>,
+    /// Where the `schema` begins, if it is a member of the text.
+    pub schema_start: Option<TextPosition>,
     /// The collection that the document names.
     pub class: Option<String>,
     pub stated_count: Option<u64>,
@@ -107,7 +100,9 @@ impl DocumentStructure {
         if is_object_sequence(source)? {
             let start = text.position();
             let path = Vec::new();
-            outline.scan_object_list(&mut text, start, ListShape::Lines, path, converter)?;
+            outline
+                .scan_object_list(&mut text, start, ListShape::Lines, path, converter)
+                .map_err(with_broken_line_hint)?;
         } else if text.peek_token()? == Some(b'[') {
             outline.find_nested_lists(&mut text, Vec::new(), converter)?;
         } else {
@@ -126,10 +121,8 @@ impl DocumentStructure {
                 outline.first_key = first;
             }
         }
-        match text.peek_token()? {
-            Some(byte) => Err(text.unexpected(Some(byte))),
-            None => outline.or_bare_schema(source),
-        }
+        text.expect_end()?;
+        outline.or_bare_schema(source)
     }
 
     /// If the text is nothing but the schema of one collection, returns a structure with only that schema. Otherwise
@@ -200,6 +193,7 @@ impl DocumentStructure {
             "metadata" => read_unique_member(&mut self.metadata, text),
             "schema" | "classes" => {
                 read_unique_member(&mut self.schema, text)?;
+                self.schema_start = Some(text.last());
                 if name == "classes" {
                     self.schema = self
                         .schema
@@ -211,7 +205,7 @@ impl DocumentStructure {
             _ if !is_known && matches!(text.peek_token()?, Some(b'{' | b'[')) && name != "seal" => {
                 let is_twice = self.lists.iter().any(|list| list.path == [name]);
                 if is_twice {
-                    Err(duplicate_member_error(name))
+                    Err(text.last().locate(duplicate_member_error(name)))
                 } else {
                     self.find_nested_lists(text, vec![name.to_owned()], converter)
                 }
@@ -228,9 +222,8 @@ impl DocumentStructure {
             "object_count" | "totalResults" => self.stated_count = value.parse().ok(),
             "class" | "collection" => self.class = serde_json::from_str(&value).ok(),
             name if ARCHIVE_MEMBER_NAMES.contains(&name) && name != "integrity" => {
-                let value = serde_json::from_str(&value);
-                let value = value.map_err(|cause| invalid_json_error(cause, text.position()))?;
-                self.others.insert(name.to_owned(), value);
+                self.others
+                    .insert(name.to_owned(), text.parse_last(&value)?);
             }
             _ => {}
         }
@@ -273,7 +266,7 @@ impl DocumentStructure {
         }
         if path.len() > MAX_DEPTH {
             self.skipped.push(format!("`{}`", path.join(".")));
-            return text.value(&mut Vec::new());
+            return read_unchecked_value(text, &mut Vec::new());
         }
         text.token(b'{')?;
         text.peek_token()?;
@@ -286,15 +279,14 @@ impl DocumentStructure {
         if text.peek_token()? == Some(b'{') && name != "Get" {
             let mut list = ObjectList::new(start, ListShape::Map, path);
             let text_of_first = text.text()?;
-            list.add(
-                converter,
-                &Row {
-                    text: text_of_first,
-                    name,
-                    number: 1,
-                    ..Row::default()
-                },
-            );
+            let first = Row {
+                text: text_of_first,
+                start: Some(text.last()),
+                name,
+                number: 1,
+                ..Row::default()
+            };
+            list.add(converter, &first)?;
             return self.scan_rest_of_list(text, list, converter);
         }
         self.has_column |= path.len() == 1 && name.parse::<u64>().is_ok();
@@ -333,7 +325,7 @@ impl DocumentStructure {
     ) -> Result<()> {
         let mut row = Row::default();
         while next_object(text, list.place.shape, list.place.count, &mut row)? {
-            list.add(converter, &row);
+            list.add(converter, &row)?;
         }
         self.lists.push(list);
         Ok(())
@@ -357,8 +349,8 @@ impl ObjectList {
         let mut list = ObjectList::new(0, ListShape::Lines, Vec::new());
         let mut rows = source.rows();
         let mut row = Row::default();
-        while list.findings.failure.is_none() && rows.next(&mut row)? {
-            list.add(converter, &row);
+        while rows.next(&mut row)? {
+            list.add(converter, &row)?;
         }
         let context = converter.mapping.context(&[], row.origin, row.own_names);
         for name in &rows.names {
@@ -369,87 +361,33 @@ impl ObjectList {
         Ok(list)
     }
 
-    fn add(&mut self, converter: &Converter, row: &Row) {
-        if !converter.belongs_to_sibling_collection(row) {
-            self.findings.add(converter, row);
-        }
+    /// Adds a row. Fails if it is not JSON, because nothing that follows can be trusted, and for any fault in a list that is
+    /// the whole file. Other faults count only if the list is restored.
+    fn add(&mut self, converter: &Converter, row: &Row) -> Result<()> {
         self.place.count += 1;
-    }
-}
-
-/// True if the file is one object after another, or a single one, and not a document that holds them.
-fn is_object_sequence(source: &ForeignSource) -> Result<bool> {
-    let is_document = |names: &[String]| {
-        let mut names = names.iter();
-        names.any(|name| ["schema", "objects", "classes"].contains(&name.as_str()))
-    };
-    // Most documents show it at once, and need not be read to their end.
-    if is_document(&top_level_member_names(source.scan_first_bytes(64 << 10)?)?) {
-        return Ok(false);
-    }
-    let mut text = source.scan_first_bytes(MAX_FIRST_OBJECT_BYTES)?;
-    if text.peek_token()? != Some(b'{') {
-        return Ok(false);
-    }
-    // The first value may be too long or wrong; those who read it find out.
-    let first = none_if_malformed(text.text())?;
-    let names = match &first {
-        Some(first) => top_level_member_names(Scanner::new(first.as_bytes()))?,
-        None => top_level_member_names(source.scan_first_bytes(MAX_FIRST_OBJECT_BYTES)?)?,
-    };
-    let has = |wanted: &[&str]| names.iter().any(|name| wanted.contains(&name.as_str()));
-    if first.is_none() {
-        let is_object = has(&["id", "uuid", "properties", "vector"]) && !has(&OBJECT_LIST_NAMES);
-        return Ok(!is_document(&names) && (is_object || source.has_jsonl_extension()));
-    }
-    let is_by_columns = has(&["id"])
-        && first
-            .as_deref()
-            .and_then(|first| members_of(first).ok())
-            .is_some_and(|members| {
-                members
-                    .iter()
-                    .all(|(_, value)| value.starts_with(['{', '[']))
-            });
-    let is_object = (has(&["id", "uuid", "_additional"]) || source.has_jsonl_extension())
-        && !has(&OBJECT_LIST_NAMES)
-        && !is_by_columns;
-    Ok(!is_document(&names) && (is_object || matches!(text.peek_token(), Ok(Some(b'{')))))
-}
-
-/// The names of the top-level members of a JSON object, up to the first syntax error.
-fn top_level_member_names(mut text: Scanner<impl std::io::Read>) -> Result<Vec<String>> {
-    let mut names = Vec::new();
-    let mut read = || -> Result<()> {
-        text.token(b'{')?;
-        loop {
-            let name = text.text()?;
-            names.push(serde_json::from_str(&name).unwrap_or(name));
-            text.token(b':')?;
-            text.value(&mut Vec::new())?;
-            text.token(b',')?;
+        if converter.belongs_to_sibling_collection(row) {
+            return Ok(());
         }
-    };
-    // It ends at the closing brace at the latest.
-    none_if_malformed(read())?;
-    Ok(names)
+        let Err(error) = self.findings.add(converter, row) else {
+            return Ok(());
+        };
+        if let Some(error) = row.find_syntax_error() {
+            return Err(error);
+        }
+        let error = row.locate(error);
+        if self.path.is_empty() {
+            return Err(error);
+        }
+        self.findings.failure = Some(Arc::new(error));
+        Ok(())
+    }
 }
 
-fn each_member(
-    text: &mut JsonScanner,
-    mut take: impl FnMut(&mut JsonScanner, &str) -> Result<()>,
-) -> Result<()> {
-    text.token(b'{')?;
-    if text.peek_token()? == Some(b'}') {
-        return text.token(b'}');
-    }
-    loop {
-        let name = read_member_name(text)?;
-        take(text, &name)?;
-        match text.peek_token()? {
-            Some(b',') => text.token(b',')?,
-            _ => return text.token(b'}'),
-        }
+fn with_broken_line_hint(error: Error) -> Error {
+    if error.kind() == Kind::Difference && error.hint().is_none() {
+        error.with_hint(BROKEN_LINE_HINT)
+    } else {
+        error
     }
 }
 
@@ -458,7 +396,7 @@ fn skip_array(text: &mut JsonScanner) -> Result<bool> {
     let mut value = Vec::new();
     let mut has_objects = false;
     loop {
-        text.value(&mut value)?;
+        read_unchecked_value(text, &mut value)?;
         has_objects |= value.contains(&b'{') && value.contains(&b':');
         match text.peek_token()? {
             Some(b',') => text.token(b',')?,
@@ -467,17 +405,30 @@ fn skip_array(text: &mut JsonScanner) -> Result<bool> {
     }
 }
 
+/// Reads a value of an array or an object into `out`. It is parsed only if no comma or closing bracket follows, because
+/// the value has then usually ended in the wrong place.
+fn read_unchecked_value(text: &mut JsonScanner, out: &mut Vec<u8>) -> Result<()> {
+    text.value(out)?;
+    let start = text.last();
+    if matches!(text.peek_token()?, Some(b',' | b']' | b'}')) {
+        return Ok(());
+    }
+    let fault = start.find_syntax_error(&String::from_utf8_lossy(out));
+    fault.map_or(Ok(()), Err)
+}
+
 /// The next value, which must be JSON.
 fn read_valid_json(text: &mut JsonScanner) -> Result<String> {
     let value = text.text()?;
-    let _: IgnoredAny =
-        serde_json::from_str(&value).map_err(|cause| invalid_json_error(cause, text.position()))?;
+    text.parse_last::<IgnoredAny>(&value)?;
     Ok(value)
 }
 
 fn read_unique_member(slot: &mut Option<String>, text: &mut JsonScanner) -> Result<()> {
     match slot.replace(read_valid_json(text)?) {
-        Some(_) => Err(duplicate_member_error("metadata` or `schema")),
+        Some(_) => Err(text
+            .last()
+            .locate(duplicate_member_error("metadata` or `schema"))),
         None => Ok(()),
     }
 }

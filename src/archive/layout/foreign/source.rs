@@ -9,9 +9,10 @@ use super::convert::Row;
 use super::export::ExportedCollection;
 use super::files::{HashedInputFiles, InputFile, InputFileFormat};
 use super::folder::list_tables_and_other_files;
+use super::json_text::JsonScanner;
 use super::reading::ForeignFileOptions;
 use super::table::{self, CsvReader};
-use super::text::{JsonScanner, ListShape, next_object};
+use super::text::{BROKEN_LINE_HINT, ListShape, next_object};
 use crate::archive::layout::Location;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::{ArchiveColumnRecognizer, ForeignReader};
@@ -81,7 +82,11 @@ impl ForeignSource {
             .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
         let read = none_if_malformed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
+        let is_whole = read.is_some_and(|length| (length as u64) < by_columns::MAX_TEXT_BYTES);
         let table = read.and_then(|_| ColumnOrientedTable::parse(text));
+        if is_whole && table.is_none() {
+            by_columns::check_cells_are_json(&mut self.open()?)?;
+        }
         Ok(table.map(|table| ForeignSource {
             kind: SourceKind::ColumnOrientedTable(Arc::new(table)),
             ..self.clone()
@@ -140,29 +145,24 @@ impl ForeignSource {
 
     /// Opens a scanner at the start of the source's JSON text.
     pub fn open(&self) -> Result<JsonScanner> {
-        self.scan_first_bytes(u64::MAX)
+        self.open_json_scanner(0, u64::MAX)
     }
 
     /// Opens the first `length` bytes of the text.
-    pub fn scan_first_bytes(&self, length: u64) -> Result<JsonScanner> {
-        self.open_json_scanner(0, length)
+    pub fn scan_first_bytes(&self, length: u64) -> Result<Scanner<Box<dyn Read + Send>>> {
+        Ok(self.open_json_scanner(0, length)?.into_plain())
     }
 
     fn open_json_scanner(&self, index: usize, length: u64) -> Result<JsonScanner> {
-        let mut text: JsonScanner =
-            Scanner::new(Box::new(self.open_decompressed(index)?.take(length)));
-        // A byte order mark is no part of the text.
-        if text.peek()? == Some(0xef) {
-            [0xef, 0xbb, 0xbf]
-                .into_iter()
-                .try_for_each(|byte| text.byte(byte))?;
-        }
-        match text.peek_token()? {
+        let mut text = JsonScanner::open(self.open_decompressed(index)?.take(length))?;
+        let first = text.peek_token()?;
+        let line = text.last().line;
+        match first {
             Some(b'{' | b'[') => Ok(text),
             None if length == u64::MAX => Err(Error::new(Kind::Incompatible, "the file is empty")),
             Some(b'`') => Err(Error::new(
                 Kind::Incompatible,
-                "the file starts with a Markdown fence",
+                format!("the file starts with a Markdown fence, in line {line}"),
             )
             .with_hint("remove the lines with ``` around the JSON")),
             _ if self.is_tar(index) => Err(Error::new(
@@ -172,9 +172,14 @@ impl ForeignSource {
             .with_hint("unpack the tar file first, and pass the file or the folder from it")),
             Some(b'/' | b'#') => Err(Error::new(
                 Kind::Incompatible,
-                "this is not an archive: it starts with a comment",
+                format!("this is not an archive: it starts with a comment, in line {line}"),
             )
             .with_hint("JSON has no comments; remove them")),
+            _ if self.has_line_with_object(index) => Err(Error::new(
+                Kind::Incompatible,
+                format!("this is not an archive: line {line} is not a JSON object"),
+            )
+            .with_hint(BROKEN_LINE_HINT)),
             _ => Err(
                 Error::new(Kind::Incompatible, "this is not an archive").with_hint(
                     "an archive is a JSON document, plain or compressed, or a folder with a \
@@ -191,6 +196,17 @@ impl ForeignSource {
             .open_decompressed(index)
             .is_ok_and(|mut it| it.read_exact(&mut header).is_ok());
         is_read && header.ends_with(b"ustar")
+    }
+
+    /// True if one of the first lines of the file, once it is decompressed, begins like a JSON object.
+    fn has_line_with_object(&self, index: usize) -> bool {
+        let mut start = Vec::new();
+        if let Ok(text) = self.open_decompressed(index) {
+            // The file is refused in any case, so the bytes before an error are enough.
+            let _ = text.take(64 << 10).read_to_end(&mut start);
+        }
+        let mut lines = start.split(|byte| *byte == b'\n');
+        lines.any(|line| line.starts_with(b"{\"") || line.trim_ascii_end() == b"{")
     }
 
     fn open_decompressed(&self, index: usize) -> Result<Decoder<BufReader<Stream>>> {
@@ -222,10 +238,7 @@ enum FileRowReader {
 impl MultiFileRowReader {
     /// Reads the next row into `row`, which must still hold the previous row. Returns false after the last file.
     pub fn next(&mut self, row: &mut Row) -> Result<bool> {
-        self.advance(row).map_err(|error| match row.file.as_str() {
-            "" => error,
-            file => error.within(format_args!("`{file}`")),
-        })
+        self.advance(row).map_err(|error| row.within_file(error))
     }
 
     fn advance(&mut self, row: &mut Row) -> Result<bool> {

@@ -170,7 +170,7 @@ impl<R: Read> CsvReader<R> {
         let mut input = BufReader::with_capacity(64 << 10, input);
         let start = input
             .fill_buf()
-            .map_err(|cause| unreadable_text_error(cause, 0))?;
+            .map_err(|cause| unreadable_text_error(cause, 0).within("line 1"))?;
         let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start);
         // Excel understands a first line that names the separator.
         let (separator, rest) = match text {
@@ -210,7 +210,11 @@ impl<R: Read> CsvReader<R> {
                 name => name.to_owned(),
             };
             if !seen.insert(name.clone()) {
-                let message = format!("the header has the column `{}` twice", short_excerpt(&name));
+                let message = format!(
+                    "line {}: the header has the column `{}` twice",
+                    self.row_line,
+                    short_excerpt(&name)
+                );
                 return Err(Error::new(Kind::Incompatible, message));
             }
             names.push(name);
@@ -339,7 +343,8 @@ impl<R: Read> CsvReader<R> {
                 _ if ends_line || byte == self.separator => {
                     self.ends.push(self.bytes.len());
                     if self.ends.len() > MAX_COLUMNS {
-                        return Err(too_many_columns_error());
+                        let line = self.row_line;
+                        return Err(too_many_columns_error().within(format_args!("line {line}")));
                     }
                     if ends_line {
                         return Ok(true);
@@ -375,7 +380,7 @@ impl<R: Read> CsvReader<R> {
     }
 
     fn peek(&mut self) -> Result<Option<u8>> {
-        let line = self.line;
+        let line = self.row_line;
         let buffer = self.input.fill_buf().map_err(|cause| {
             unreadable_text_error(cause, self.size as u64).within(format_args!("line {line}"))
         })?;

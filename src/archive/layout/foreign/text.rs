@@ -1,12 +1,21 @@
 //! Takes one object after another out of a list in a JSON text.
 
-use std::io::Read;
-
 use super::convert::Row;
-use crate::error::{Error, Result};
-use crate::format::{Scanner, damaged};
+use super::json_text::JsonScanner;
+use crate::error::Result;
 
-pub(super) type JsonScanner = Scanner<Box<dyn Read + Send>>;
+/// The member names under which other programs commonly store their list of objects.
+pub(super) const OBJECT_LIST_NAMES: [&str; 9] = [
+    "objects",
+    "data",
+    "documents",
+    "items",
+    "records",
+    "rows",
+    "results",
+    "entries",
+    "collections",
+];
 
 /// How a list of objects is written in JSON: as an array, as a map, or one object after another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,25 +55,38 @@ pub(super) fn next_object(
     if shape == ListShape::Map {
         row.name = read_member_name(text)?;
     }
-    let mut bytes = std::mem::take(&mut row.text).into_bytes();
-    text.value(&mut bytes)?;
-    row.text = String::from_utf8(bytes).map_err(|cause| {
-        damaged(format!("object {} is not UTF-8", done + 1))
-            .with_hint("save the file as UTF-8")
-            .with_cause(cause.utf8_error())
-    })?;
+    row.text = text.text_in(std::mem::take(&mut row.text))?;
+    row.start = Some(text.last());
     Ok(true)
 }
 
 /// Reads the name of the next member, and skips the colon after it.
 pub(super) fn read_member_name(text: &mut JsonScanner) -> Result<String> {
     let name = text.text()?;
-    let name =
-        serde_json::from_str(&name).map_err(|cause| invalid_json_error(cause, text.position()))?;
+    let name = text.parse_last(&name)?;
     text.token(b':')?;
     Ok(name)
 }
 
-pub(super) fn invalid_json_error(cause: serde_json::Error, at: u64) -> Error {
-    damaged(format!("the document is invalid near byte {at}: {cause}")).with_cause(cause)
+/// Reads a JSON object, and lets `take` read the value of each member.
+pub(super) fn each_member(
+    text: &mut JsonScanner,
+    mut take: impl FnMut(&mut JsonScanner, &str) -> Result<()>,
+) -> Result<()> {
+    text.token(b'{')?;
+    if text.peek_token()? == Some(b'}') {
+        return text.token(b'}');
+    }
+    loop {
+        let name = read_member_name(text)?;
+        take(text, &name)?;
+        match text.peek_token()? {
+            Some(b',') => text.token(b',')?,
+            _ => return text.token(b'}'),
+        }
+    }
 }
+
+/// The hint for a broken line among JSON lines.
+pub(super) const BROKEN_LINE_HINT: &str = "correct or remove that line; if the file has one object in each line, \
+    the filter `jq -cR 'fromjson?'` drops all lines that are not JSON";
