@@ -422,3 +422,27 @@ fn a_sorted_table_of_an_archive_names_its_exact_values_and_not_its_index_as_keys
     ended.assert_says("values of `name` come from `exact:name`");
     assert!(!ended.stderr.contains("may hold keys"), "{ended:#?}");
 }
+
+#[test]
+fn a_row_without_an_id_whose_values_are_all_left_out_is_rejected() {
+    let world = world();
+    let bulk = r#"{"index": {"_id": "a1"}}
+{"name": "wren"}
+{"index": {}}
+{"name": "rook", "index": 7}
+{"id": "kept", "index": 8}"#;
+    write(&world, "bulk.ndjson", bulk);
+    world
+        .run("col restore bulk.ndjson --schema bird.json --verify --derive-ids --flat --column index=")
+        .with(3)
+        .assert_says("2 objects cannot be restored")
+        .assert_says("--column leaves out all its values (line 1)");
+    assert_eq!(stored(&world).len(), 3);
+
+    write(&world, "rings.csv", "ring,name\n007,\n008,tit\n");
+    world
+        .run(&format!("{RINGS} --column ring= --name Ring"))
+        .with(3)
+        .assert_says("line 2: it has no id");
+    assert_eq!(world.store().dump("Ring").len(), 1);
+}

@@ -56,6 +56,17 @@ duplicates() {
   import_as_application notes.csv --schema notes.schema.json
 }
 
+broken_lines() {
+  printf '%s\n' '{"id": "00000000-0000-4000-8000-000000000001", "properties": {"text": "Sow in March."}, "vector": [1, 0]}' \
+    '{"id": "00000000-0000-4000-8000-000000000002", "properties": {"text": "Wat' \
+    '{"id": "00000000-0000-4000-8000-000000000003", "properties": {"text": "Cut in May."}, "vector": [0, 1]}' > torn.jsonl
+}
+
+bulk_file() {
+  printf '%s\n' '{"index": {"_id": "a1"}}' '{"text": "Sow in March.", "vector": [1, 0]}' \
+    '{"index": {"_id": "a2"}}' '{"text": "Cut in May.", "vector": [0, 1]}' > bulk.ndjson
+}
+
 llamaindex_storage() {
   local id=00000000-0000-4000-8000-000000000001
   mkdir storage

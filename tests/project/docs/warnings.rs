@@ -10,7 +10,11 @@ use support::program::{World, start};
 use crate::docs::recipes::{after, read};
 
 /// Each true warning of the manual's commands: the page, and a part of the text.
-const EXPECTED: &[(&str, &str)] = &[("other-files.md", "has no checksums")];
+const EXPECTED: &[(&str, &str)] = &[
+    ("other-files.md", "has no checksums"),
+    ("other-files.md", "`id` is stored nowhere"),
+    ("other-files.md", "are restored as properties"),
+];
 
 pub fn expected_on(page: &Path) -> Vec<&'static str> {
     let own = EXPECTED.iter().filter(|(name, _)| page.ends_with(name));

@@ -280,9 +280,16 @@ impl Converter {
 
         let (id, id_fault) = self.resolve_object_id(row, parts.id, conversion);
         let lacks_id = id_fault.is_some() && row.fault.is_none();
-        let has_invented_id = id_fault.is_none()
+        let needs_invented_id = id_fault.is_none()
             && row.name.is_empty()
             && matches!(parts.id, None | Some("null" | "\"\""));
+        // Such a row, like an action in a file for Elasticsearch's `_bulk`, would become an empty object.
+        let id_fault = if needs_invented_id && parts.are_all_values_left_out() {
+            Some("it has no id, and --column leaves out all its values".to_owned())
+        } else {
+            id_fault
+        };
+        let has_invented_id = needs_invented_id && id_fault.is_none();
         // A UUID that the file spells out is taken as it is.
         let has_derived_id = self.mapping.file_options.reading.derive_ids
             && id_fault.is_none()

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 
 use crate::archive::layout::foreign::columns::ObservedColumns;
-use crate::archive::layout::foreign::mapping::{ColumnMapping, ColumnTarget, RowContext};
+use crate::archive::layout::foreign::mapping::{
+    ColumnMapping, ColumnTarget, LEFT_OUT_BY_FLAG, RowContext,
+};
 use crate::archive::layout::foreign::named_columns::PropertyAndVectorNames;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::{ValueConversion, as_missing_value_word};
@@ -61,6 +63,8 @@ pub(super) struct MembersByMeaning<'a> {
     pub flat: Option<String>,
     /// Members without a meaning, which are no properties either.
     pub unknown: Vec<RawJsonMember<'a>>,
+    /// True if `--column` has left out a value.
+    has_left_out_value: bool,
 }
 
 impl<'a> MembersByMeaning<'a> {
@@ -128,10 +132,22 @@ impl<'a> MembersByMeaning<'a> {
                 ColumnTarget::Properties => {
                     self.set_field_or_record_conflict(|parts| &mut parts.holder, &name, value)
                 }
+                ColumnTarget::LeftOut(LEFT_OUT_BY_FLAG) => {
+                    self.has_left_out_value |= value != "null"
+                }
                 ColumnTarget::LeftOut(_) | ColumnTarget::Index => {}
             }
         }
         Ok(())
+    }
+
+    /// True if `--column` has left out a value, and no property and no vector has one.
+    pub fn are_all_values_left_out(&self) -> bool {
+        let properties = self.properties.iter().chain(&self.exact);
+        let vectors = self.vectors.iter().chain(&self.vector_cells);
+        let members = properties.map(|(member, _)| member).chain(vectors);
+        let mut values = members.map(|(_, value)| *value).chain(self.vector);
+        self.has_left_out_value && values.all(|value| value == "null")
     }
 
     /// Adds the properties and vectors that the object names, with or without a value.
