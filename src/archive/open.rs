@@ -174,6 +174,12 @@ impl Archive {
         self.0.units.columns()
     }
 
+    /// True for a file of another program whose collection has its name only from its one list, such as `points`, which
+    /// begins in lower case. A schema that the user gives has the better name.
+    pub(crate) fn is_named_after_plain_list(&self) -> bool {
+        self.0.units.is_named_after_plain_list()
+    }
+
     /// Reinterprets a file of another program with other definitions and names than it was opened with. It is not read
     /// again.
     pub(crate) fn reinterpret_with_options(

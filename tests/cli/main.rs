@@ -29,6 +29,7 @@ mod group_copies;
 mod groups;
 mod half_filled;
 mod hints;
+mod import_targets;
 mod imports;
 mod library;
 mod library_ids;

@@ -262,6 +262,11 @@ pub(crate) trait ArchiveUnits: Send + Sync {
         None
     }
 
+    /// True for a file of another program whose collection has its name only from a list such as `points`.
+    fn is_named_after_plain_list(&self) -> bool {
+        false
+    }
+
     /// Why the tenants or aliases of another program's file may be restored incompletely. This also applies to a
     /// restore without objects.
     fn tenants_or_aliases_warning(&self) -> Option<&str> {

@@ -1,13 +1,14 @@
-//! Finds the unfinished job that a command continues. There are four finders:
+//! Finds the unfinished job that a command continues. There are five finders:
 //!
 //! | command | finder | the job has | at |
 //! |---|---|---|---|
 //! | `--resume` and nothing else | [`without_arguments`] | the command's verb, as the only one | the same host and port |
 //! | `col restore --latest`, `--run` or `--at` | [`by_selection`] | the same choice of archives, as typed | the same host and port |
 //! | `col restore --all` | [`by_destination`] | the same backup destination | any server |
+//! | `col restore FILE --schema` | [`by_file_and_target`] | the same file, and the collection that is named after its list | any server |
 //! | every command | [`lock_by_ends`] | the same verb, source and target | any server |
 //!
-//! The first three only give a command the arguments or the archives of its job. The last one then finds that job
+//! The first four only give a command the arguments, the archives or the target of its job. The last one then finds that job
 //! again and locks it, and the driver compares its server and its settings.
 //!
 //! Requests belong to a higher layer, so a finder that needs the request of a job takes a function that reads it.
@@ -171,6 +172,28 @@ pub(crate) fn by_destination(jobs: &StateDir, destination: &str) -> Result<Optio
     Ok(unfinished::with_same_ends(jobs, &identity)?
         .into_iter()
         .next())
+}
+
+/// The oldest unfinished restore of the file at `source` into `target`, also together with other files. Fetches the job of
+/// that file alone from the checkpoint, if there is one.
+pub(crate) fn by_file_and_target(
+    jobs: &StateDir,
+    source: &str,
+    target: &str,
+) -> Result<Option<State>> {
+    if let Some(checkpoint) = jobs.checkpoint() {
+        let identity = Identity::of(JobKind::Restore, source, target);
+        checkpoint.fetch_log(&checkpoint.log_name(&identity.key()))?;
+    }
+    let restores = unfinished::matching(jobs, |state| {
+        let job = RecordedJob::of(state);
+        // The identity joins the paths, which may have commas themselves.
+        let sources = format!(", {}, ", state.spec.identity.source);
+        job.kind() == ExactKind::Restore
+            && job.has_target(target)
+            && sources.contains(&format!(", {source}, "))
+    })?;
+    Ok(restores.into_iter().next())
 }
 
 /// Finds and locks the oldest unfinished job with the verb, the source and the target of `identity`. Its journal is not

@@ -37,6 +37,7 @@ mod report;
 mod retry;
 mod searchable;
 mod switch;
+mod target_name;
 mod tenant_marks;
 mod tenant_move;
 mod tenant_patterns;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::RestoreOperation;
 use super::damage::unreadable_archive_hint;
+use super::target_name::default_target_name;
 use crate::archive::{Archive, Reading};
 use crate::commands::inventory::{ChosenArchives, warn_of_earlier_unaccepted_losses};
 use crate::commands::receiver::Reshape;
@@ -249,7 +250,7 @@ impl CommonRestoreOptions<'_> {
                 ),
             ).with_hint(r#"to rename or drop a property, pass --schema-patch with a patch such as {"properties":{"old":{"name":"new"},"other":null}}"#));
         }
-        request.name = self.new_collection_name(&archived)?;
+        request.name = self.new_collection_name(session, &request, &archive)?;
         // A restore of tenants may yet leave out a collection without any. The whole request is checked again.
         let may_stay = !request.tenants.is_empty() && !archive.definition().has_tenants()?;
         if (request.merge || request.replace) && !may_stay {
@@ -265,16 +266,25 @@ impl CommonRestoreOptions<'_> {
         self.names.iter().any(|(old, _)| old.is_none())
     }
 
-    fn new_collection_name(&self, archived: &CollectionName) -> Result<Option<CollectionName>> {
-        if let Some(suffix) = self.name_suffix {
-            return CollectionName::parse(&format!("{archived}{suffix}")).map(Some);
-        }
+    /// The name of the target; `None` if it keeps the archived name without being told to.
+    fn new_collection_name(
+        &self,
+        session: &Session,
+        request: &RestoreOptions,
+        archive: &Archive,
+    ) -> Result<Option<CollectionName>> {
+        let archived = &archive.header().collection;
         let mut names = self.names.iter();
         let new = names.find(|(old, _)| {
             old.as_deref()
                 .is_none_or(|old| typed_name_matches_collection(old, archived))
         });
-        new.map(|(_, new)| CollectionName::parse(new)).transpose()
+        if let Some((_, new)) = new {
+            return CollectionName::parse(new).map(Some);
+        }
+        let suffix = self.name_suffix.unwrap_or_default();
+        let name = default_target_name(session, request, archive, suffix)?;
+        Ok((name != *archived || self.name_suffix.is_some()).then_some(name))
     }
 
     /// Refuses `--name NEW` for an export of the server with several collections.

@@ -140,6 +140,10 @@ impl ArchiveUnits for ForeignFileUnits {
         Some(&self.survey.columns)
     }
 
+    fn is_named_after_plain_list(&self) -> bool {
+        self.survey.is_named_after_plain_list
+    }
+
     fn tenants_or_aliases_warning(&self) -> Option<&str> {
         self.survey.doubt_beside_objects.as_deref()
     }

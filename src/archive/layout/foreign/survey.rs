@@ -64,6 +64,8 @@ pub(crate) struct ForeignFileAnalysis {
     pub(in crate::archive) wrong_class: WrongClassSummary,
     /// True if the file has a mark or a seal of ours.
     pub(super) is_ours: bool,
+    /// True if the collection has its name only from a list such as `points`.
+    pub(super) is_named_after_plain_list: bool,
     /// The members of the file that our table of contents also has, such as `tenants` and `aliases`.
     pub(crate) others: Value,
     pub(super) foreign: Foreign,
@@ -236,6 +238,8 @@ impl ForeignFileAnalysis {
         } = pass;
         let file_options = &source.adapt_file_options(file_options);
         let (definition, mut foreign) = choose_definition(&source, &mut outline, file_options)?;
+        let is_named_after_plain_list =
+            choice::assign_plain_list(&mut outline, &file_options.reading, &definition.name()?);
         let metadata = outline.metadata.as_deref().unwrap_or("{}");
         let is_ours = outline.has_seal || sealed_flag(metadata).is_some();
         let mapping = ColumnMapping::new(file_options, Some(&definition))?;
@@ -337,6 +341,7 @@ impl ForeignFileAnalysis {
             object_count: findings.objects,
             header,
             is_ours,
+            is_named_after_plain_list,
             others: Value::Object(outline.others),
             foreign,
             codec: source.codec(),
