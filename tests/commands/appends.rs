@@ -112,10 +112,17 @@ impl Scene {
         self.world.run(&self.command)
     }
 
-    /// Makes an append whose connection is cut continue for longer than a retry needs.
-    fn slow_down_cut_appends(&self) {
-        let pace = Duration::from_millis(150);
+    /// Makes the first append continue for longer than a retry or a resume needs, after its connection was cut. With
+    /// `is_killed`, also runs the job up to that append and kills it.
+    fn lose_first_append(&self, is_killed: bool) {
+        let pace = Duration::from_millis(200);
         self.world.sandbox.faults().slow_down_cut_appends(pace);
+        if is_killed {
+            self.world
+                .run_killed(&self.command, 1, APPEND, Moment::After);
+        } else {
+            self.cut_first_append(Fault::ResetAfter);
+        }
     }
 
     fn cut_first_append(&self, fault: Fault) {
@@ -199,12 +206,6 @@ fn a_restored_list_is_not_null_for_a_filter() {
 }
 
 #[test]
-#[ignore = "thorough"]
-fn no_way_to_write_a_list_leaves_it_null_for_a_filter() {
-    WAYS.into_iter().for_each(check_null_filter);
-}
-
-#[test]
 fn a_long_list_is_replaced_and_a_short_one_appended() {
     for (length, appends) in [(100, 1), (101, 0)] {
         let targets = vec![1; length];
@@ -249,13 +250,13 @@ fn a_missing_target_gets_no_warning_with_default_indexes() {
     assert_eq!(scene.world.sandbox.count("PATCH", "/v1/objects/"), 0);
 }
 
-#[test]
-#[ignore = "thorough"]
-fn no_retry_overtakes_an_append_whose_connection_was_cut() {
-    for way in WAYS {
+/// Checks the filter for null lists, and the lists after a cut append and after a kill with an immediate resume.
+fn check_answers_and_lost_appends(way: Way) {
+    check_null_filter(way);
+
+    for is_killed in [false, true] {
         let scene = Scene::new(way, &json!({}), &[1, 2, 3]);
-        scene.slow_down_cut_appends();
-        scene.cut_first_append(Fault::ResetAfter);
+        scene.lose_first_append(is_killed);
         scene.run().with(0);
         scene.assert_lists(&[1, 2, 3]);
     }
@@ -263,15 +264,38 @@ fn no_retry_overtakes_an_append_whose_connection_was_cut() {
 
 #[test]
 #[ignore = "thorough"]
-fn no_resume_overtakes_the_append_of_a_killed_job() {
-    for way in WAYS {
-        let scene = Scene::new(way, &json!({}), &[1, 2, 3]);
-        scene.slow_down_cut_appends();
-        let world = &scene.world;
-        world.run_killed(&scene.command, 1, APPEND, Moment::After);
-        scene.run().with(0);
-        scene.assert_lists(&[1, 2, 3]);
-    }
+fn a_restore_answers_as_its_source_and_overtakes_no_append() {
+    check_answers_and_lost_appends(Way::Restore);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_merge_answers_as_its_source_and_overtakes_no_append() {
+    check_answers_and_lost_appends(Way::Merge);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_replacement_answers_as_its_source_and_overtakes_no_append() {
+    check_answers_and_lost_appends(Way::Replacement);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_copy_answers_as_its_source_and_overtakes_no_append() {
+    check_answers_and_lost_appends(Way::Copy);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_merging_copy_answers_as_its_source_and_overtakes_no_append() {
+    check_answers_and_lost_appends(Way::MergingCopy);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_sync_answers_as_its_source_and_overtakes_no_append() {
+    check_answers_and_lost_appends(Way::Sync);
 }
 
 #[test]
@@ -280,14 +304,7 @@ fn a_list_with_a_missing_target_is_not_sent_again_while_the_server_appends_it() 
     let targets = [1, 2, 3, MISSING, 1, 2, 3, 1, 2, 3];
     for (way, is_killed) in [(Way::Restore, false), (Way::Merge, true)] {
         let scene = Scene::new(way, &with_null_states(), &targets);
-        scene.slow_down_cut_appends();
-        if is_killed {
-            let world = &scene.world;
-            world.run_killed(&scene.command, 1, APPEND, Moment::After);
-        } else {
-            scene.cut_first_append(Fault::ResetAfter);
-        }
-
+        scene.lose_first_append(is_killed);
         let ended = scene.run().with(0);
         ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
         scene.assert_lists(&targets);
@@ -299,15 +316,14 @@ fn a_list_with_a_missing_target_is_not_sent_again_while_the_server_appends_it() 
 #[test]
 #[ignore = "thorough"]
 fn a_resumed_overwrite_waits_for_its_list_with_a_missing_target() {
-    let targets = [1, 2, 3, MISSING, 1, 2, 3, 1, 2, 3];
+    let targets = [1, 2, 3, MISSING].repeat(6);
     let scene = Scene::new(Way::Merge, &json!({}), &targets);
     let older = |id| json!({"class": "Copy", "id": Uuid::from_u128(id), "vector": [9, 9]});
     let body = json!({"objects": Vec::from_iter((1..=LAST).map(older))});
     let world = &scene.world;
     support::post(world.sandbox.addr(), "/v1/batch/objects", &body.to_string());
 
-    scene.slow_down_cut_appends();
-    world.run_killed(&scene.command, 1, APPEND, Moment::After);
+    scene.lose_first_append(true);
     scene.run().with(0);
     scene.assert_lists(&targets);
 }
