@@ -20,7 +20,7 @@ from week_suite import one_version, two_versions
 
 def parse_options():
     steps = one_version.STEPS + two_versions.STEPS
-    listing = "\n".join(f"  {step.__name__:9}{inspect.getdoc(step)}" for step in steps)
+    listing = "\n".join(f"  {step.__name__:17}{inspect.getdoc(step)}" for step in steps)
     parser = argparse.ArgumentParser(
         description=__doc__, epilog=f"steps:\n{listing}", formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -55,11 +55,10 @@ def has_passed(step, options):
     return True
 
 
-def main():
-    options, steps = parse_options()
+def run_steps(options, steps):
     failed = [step.__name__ for step in steps if not has_passed(step, options)]
     sys.exit(f"failed: {' '.join(failed)}" if failed else 0)
 
 
 if __name__ == "__main__":
-    main()
+    run_steps(*parse_options())

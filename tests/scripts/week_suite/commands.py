@@ -17,6 +17,7 @@ class Machine:
     def __init__(self, program, home, cluster, node=1):
         home.mkdir(exist_ok=True)
         self.program, self.home = program, home
+        self.warnings = set()
         self.variables = {"HOME": str(home), "WEAVIATE_URL": cluster.url(node), "WEAVIATE_GRPC_URL": cluster.grpc_url(node)}
         if cluster.key:
             (home / "key").write_text(cluster.key)
@@ -27,18 +28,19 @@ class Machine:
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
         return subprocess.Popen([self.program, *shlex.split(words)], cwd=self.home, env=self.variables, text=True, **streams)
 
-    def run(self, words, code=0):
-        """Returns the output of a command that must end with `code`."""
+    def run(self, words, code=0, seconds=PATIENCE):
+        """Returns the output of a command that must end with `code` within `seconds`."""
         began = time.monotonic()
         with self.start(words) as process:
             try:
-                output, _ = process.communicate(timeout=PATIENCE)
+                output, _ = process.communicate(timeout=seconds)
             finally:
                 process.kill()
         print(f"  exit code {process.returncode} after {time.monotonic() - began:.1f}s: {words}", flush=True)
         assert process.returncode == code, output
         for line in output.splitlines():
-            if line.startswith("warning"):
+            if line.startswith("warning") and line not in self.warnings:
+                self.warnings.add(line)
                 print(f"    {line}", flush=True)
         return output
 

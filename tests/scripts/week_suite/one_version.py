@@ -2,6 +2,7 @@
 
 from cluster import wait_until
 
+from .answers import compare_answers
 from .application import COLLECTIONS, OBJECTS, Application, assert_equal
 from .commands import Machine, run_live_test
 from .servers import servers
@@ -90,6 +91,18 @@ def replicas(options, folder):
         clear_both_ways(application, machine, expected)
 
 
+def answers(options, folder):
+    """After each way to write a collection, its filters, keyword searches, sortings and aggregations answer as the source's."""
+    with servers(options.server, folder, options.first_port) as cluster:
+        compare_answers(options.program, folder, cluster)
+
+
+def replica_answers(options, folder):
+    """The same on each of three nodes."""
+    with servers(options.server, folder, options.first_port, nodes=3) as cluster:
+        compare_answers(options.program, folder, cluster)
+
+
 def replace_after_tuning(application, machine, expected):
     """The objects go back to the backup, and the index keeps its new setting, which is added to `expected`."""
     expected["Article"]["schema"]["vectorIndexConfig"]["ef"] = 200
@@ -110,4 +123,4 @@ def clear_both_ways(application, machine, expected):
     assert_equal(expected, application.state())
 
 
-STEPS = [kinds, nights, mishaps, tasks, replicas]
+STEPS = [kinds, nights, mishaps, tasks, replicas, answers, replica_answers]
