@@ -167,6 +167,17 @@ impl Scene {
         assert!(reply.contains(&expected), "{}: {reply}", self.command);
     }
 
+    /// Writes an object to `Doc` as an application does.
+    fn write_to_source(&self, id: u128, targets: &[u128]) {
+        let store = self.world.store();
+        let template = store.object("Doc", self.tenant, Uuid::from_u128(LAST));
+        let mut object = (*template.unwrap()).clone();
+        object.properties = json!({"next": beacons("Doc", targets)}).to_string().into();
+        object.vector = Some([1.0, id as f32].into());
+        object.updated += 1_000;
+        store.put("Doc", self.tenant, Uuid::from_u128(id), Some(object));
+    }
+
     /// Lets an application change a list of `Copy` before each listing. Returns the number of listings.
     fn keep_changing_a_list(&self) -> Arc<AtomicU64> {
         let store = self.world.store().clone();
@@ -306,7 +317,8 @@ fn a_list_with_a_missing_target_is_not_sent_again_while_the_server_appends_it() 
         let scene = Scene::new(way, &with_null_states(), &targets);
         scene.lose_first_append(is_killed);
         let ended = scene.run().with(0);
-        ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+        let at_least = if is_killed { "at least " } else { "" };
+        ended.assert_has_words(&format!("warning: {at_least}4 objects {OUTDATED}"));
         scene.assert_lists(&targets);
         scene.assert_null_filter_is_right();
         assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 4);
@@ -384,4 +396,55 @@ fn removing_a_list_with_a_missing_target_keeps_the_vector() {
     let scene = Scene::new(Way::Restore, &schema, &[1, MISSING]);
     scene.run().with(0);
     scene.assert_lists(&[1]);
+}
+
+#[test]
+fn a_later_sync_appends_no_list_whose_target_it_writes_afterwards() {
+    let scene = Scene::new(Way::Sync, &with_null_states(), &[1, 2]);
+    scene.run().with(0);
+    scene.write_to_source(20, &[21]);
+    scene.write_to_source(21, &[20]);
+
+    let ended = scene
+        .world
+        .run(&format!("{} --batch-size 1", scene.command));
+    assert!(!ended.with(0).has(OUTDATED));
+    assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 0);
+    scene.assert_null_filter_is_right();
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_later_sync_still_writes_a_list_whose_target_stays_missing() {
+    let mut with_tenants = with_null_states();
+    with_tenants["multiTenancyConfig"] = json!({"enabled": true});
+    for (schema, expected) in [
+        (with_null_states(), &[1, MISSING][..]),
+        (with_tenants, &[1]),
+    ] {
+        let scene = Scene::new(Way::Sync, &schema, &[1, 2]);
+        scene.run().with(0);
+        (LAST_PLAIN + 1..=LAST).for_each(|id| scene.write_to_source(id, &[1, MISSING]));
+
+        let ended = scene.run().with(0);
+        ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+        scene.assert_lists(expected);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_later_sync_waits_for_its_list_whose_target_was_missing() {
+    let scene = Scene::new(Way::Sync, &json!({}), &[1, 2]);
+    scene.run().with(0);
+    let targets = [1, 2, 3, MISSING].repeat(6);
+    (LAST_PLAIN + 1..=LAST).for_each(|id| scene.write_to_source(id, &targets));
+
+    scene.lose_first_append(true);
+    scene.write_to_source(MISSING, &[1]);
+    scene
+        .world
+        .run(&format!("{} --resume", scene.command))
+        .with(0);
+    scene.assert_lists(&targets);
 }

@@ -403,7 +403,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         for member in self.members.iter().filter(|it| !it.has_scratch_target()) {
             let target = member.target();
             let count = target.indexing.outdated_objects.swap(0, Ordering::Relaxed);
-            warn_of_outdated_indexes(self.session, &target.name, count);
+            warn_of_outdated_indexes(self.session, &target.name, count, target.is_resumed);
         }
     }
 

@@ -47,6 +47,8 @@ pub(super) struct ObjectWriteProgress {
     pub centroids: CentroidState,
     /// True if a write of its references had an unknown outcome.
     pub is_doubted: bool,
+    /// True if the job has stopped writing its references. Other faults concern only a part of them.
+    pub is_given_up: bool,
     /// True if the server may still be appending references to it.
     pub has_lost_append: bool,
     /// True if it has got a list by an append that the server's indexes of null states and times do not follow.
@@ -71,6 +73,7 @@ impl ObjectWriteProgress {
             links,
             centroids: CentroidState::Due,
             is_doubted: false,
+            is_given_up: false,
             has_lost_append: false,
             has_outdated_indexes: false,
             awaits_reindexing: false,
@@ -98,6 +101,7 @@ impl ObjectWriteProgress {
     /// Marks the object as failed.
     pub fn give_up(&mut self, fault: impl Into<String>) {
         self.links.faults.push(fault.into());
+        self.is_given_up = true;
         self.state = ReferenceWriteState::Settled;
     }
 
@@ -148,7 +152,7 @@ impl ReferenceBatch {
             written_at_failure: None,
             lookout: None,
             objects_per_look: usize::MAX,
-            append_wait: is_repeated.then(AppendWait::for_earlier_attempt),
+            append_wait: None,
             most_awaited_reads: 0,
         }
     }
@@ -157,7 +161,6 @@ impl ReferenceBatch {
         if !(links.lists.is_empty() && links.faults.is_empty()) {
             self.objects.push(ObjectWriteProgress {
                 is_doubted: self.is_repeated,
-                has_lost_append: self.is_repeated && !links.lists.is_empty(),
                 ..ObjectWriteProgress::new(links)
             });
         }
@@ -172,6 +175,14 @@ impl ReferenceBatch {
     /// Makes the batch wait for the objects that have just lost an append, before it replaces any list.
     pub(super) fn begin_append_wait(&mut self) {
         self.append_wait = Some(AppendWait::for_own_append());
+    }
+
+    /// Makes the batch wait for an append that an earlier attempt may have sent for any of its objects.
+    pub(crate) fn expect_earlier_append(&mut self) {
+        self.append_wait = Some(AppendWait::for_earlier_attempt());
+        for object in &mut self.objects {
+            object.has_lost_append = !object.links.lists.is_empty();
+        }
     }
 
     /// Notes that no append to the objects of the batch is running any more.

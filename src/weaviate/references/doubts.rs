@@ -119,9 +119,9 @@ impl ReferenceSink {
     }
 }
 
-/// The empty lists of an object. An object with faults has none, because it may have references that must be kept.
+/// The empty lists of an object. One that was given up has none, because it may have references that must be kept.
 fn empty_lists(object: &ObjectWriteProgress) -> Vec<&ReferenceList> {
-    if !object.links.faults.is_empty() {
+    if object.is_given_up {
         return Vec::new();
     }
     let lists = object.links.lists.iter();

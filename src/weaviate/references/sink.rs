@@ -43,6 +43,9 @@ pub(super) const REFERENCES_CHANGED_REASON: &str =
 const OBJECT_REWRITTEN_REASON: &str =
     "it has changed since the job wrote it, so its references were not written";
 
+/// The reason that is reported for an object whose references a later batch must write.
+const POSTPONED_REASON: &str = "it refers to an object that is not written yet";
+
 /// Creates the [`ConcurrentWriteLookout`] that detects other programs' writes to the objects of a page.
 type OverwriteGuardFactory =
     Box<dyn Fn(&Page) -> Result<Arc<dyn ConcurrentWriteLookout>> + Send + Sync>;
@@ -70,6 +73,8 @@ pub struct ReferenceSink {
     is_resumed: bool,
     /// True to keep references that were not written by an earlier job.
     pub(super) keeps_others: bool,
+    /// True to report an object whose list has a missing target, and not to append that list.
+    postpones_dangling: bool,
     /// The maximum size of appending calls learned from time-outs, for all lanes.
     pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
@@ -108,6 +113,7 @@ impl ReferenceSink {
             reindexer: None,
             is_resumed: false,
             keeps_others: false,
+            postpones_dangling: false,
             portion: Mutex::default(),
             written: AtomicU64::new(0),
             outdated: Arc::default(),
@@ -146,6 +152,15 @@ impl ReferenceSink {
             keeps_others: true,
             ..self
         }
+    }
+
+    /// Makes the sink report an object whose list has a missing target, for a caller that has yet to write the targets
+    /// and then writes that object again. `None` if an append does no harm in this collection.
+    pub(crate) fn postponing_missing_targets(self) -> Option<Self> {
+        self.append_rule.outdates_indexes.then_some(ReferenceSink {
+            postpones_dangling: true,
+            ..self
+        })
     }
 
     /// Protects objects that applications may write at the same time. Right before each request, a lookout is asked. It
@@ -328,6 +343,10 @@ impl ReferenceSink {
                 .client
                 .replace_references(&self.name, &object.links.key, list);
             let answer = match replaced.await? {
+                ReferenceWriteOutcome::Dangling if self.postpones_dangling => {
+                    object.give_up(POSTPONED_REASON);
+                    return Ok(());
+                }
                 ReferenceWriteOutcome::Dangling => {
                     Box::pin(self.append_dangling(object, next, lookout)).await?
                 }
@@ -445,6 +464,9 @@ impl Sink for ReferenceSink {
             .into_iter()
             .for_each(|links| batch.add(links));
         batch.lookout = self.watch.as_ref().map(|watch| watch(page)).transpose()?;
+        if batch.is_repeated {
+            batch.expect_earlier_append();
+        }
         if batch.is_repeated
             && !self.append_rule.outdates_indexes
             && let Some(lookout) = &batch.lookout

@@ -18,10 +18,21 @@ pub(in crate::commands::copy) struct Copier {
     pub comparison: Comparison,
     objects: CollectionSink,
     references: Option<ReferenceSink>,
+    /// The sink for references whose targets may come later; `None` if `references` serves for those too.
+    early_references: Option<ReferenceSink>,
     /// True if each written object is read back at once, for `--verify`. A later check could not tell a difference from
     /// a change by an application.
     verifies: bool,
     has_ttl: bool,
+}
+
+/// Whether the job has written the objects to which a page refers.
+#[derive(Clone, Copy)]
+pub(in crate::commands::copy) enum ReferredObjects {
+    /// An object that is missing now stays missing.
+    AreWritten,
+    /// Later pages may have them. An object is then reported as unlinked if an append would outdate its indexes.
+    MayFollow,
 }
 
 /// What became of the objects in one batch that a [`Copier`] has written.
@@ -44,7 +55,9 @@ impl Copier {
             !member.request.skip_references && !now.target.references()?.is_empty();
         let sinks = member.build_sink_factory(&now.source, &now.target)?;
         let references = has_references.then(|| sinks.reference_sink());
+        let early = has_references.then(|| sinks.reference_sink()).transpose()?;
         Ok(Copier {
+            early_references: early.and_then(ReferenceSink::postponing_missing_targets),
             comparison,
             objects: sinks.object_sink_without_references()?,
             references: references.transpose()?,
@@ -55,6 +68,11 @@ impl Copier {
 
     pub fn writes_references(&self) -> bool {
         self.references.is_some()
+    }
+
+    /// True if [`ReferredObjects::MayFollow`] leaves objects without references that must be written again.
+    pub fn postpones_references(&self) -> bool {
+        self.early_references.is_some()
     }
 
     /// Reads the objects with these sorted keys from the source, and writes them to the target.
@@ -74,6 +92,21 @@ impl Copier {
         member: &CollectionCopy<'_>,
         page: Page,
     ) -> Result<BatchOutcome> {
+        self.write_page_referring_to(member, page, ReferredObjects::AreWritten)
+            .await
+    }
+
+    /// Like [`Copier::write_page`], for a page whose references may lead to objects that are written later.
+    pub async fn write_page_referring_to(
+        &self,
+        member: &CollectionCopy<'_>,
+        page: Page,
+        referred: ReferredObjects,
+    ) -> Result<BatchOutcome> {
+        let references = match (referred, &self.early_references) {
+            (ReferredObjects::MayFollow, Some(early)) => Some(early),
+            _ => self.references.as_ref(),
+        };
         let policy = &self.comparison.policy;
         let mut written = page.times()?;
         let IncompleteObjects {
@@ -81,7 +114,7 @@ impl Copier {
             unlinked,
         } = member
             .target
-            .write_objects_and_references(policy, &self.objects, self.references.as_ref(), &page)
+            .write_objects_and_references(policy, &self.objects, references, &page)
             .await?;
         let rejected: BTreeSet<&Key> = refused.iter().chain(&unlinked).map(|it| &it.key).collect();
         written.retain(|(key, _)| !rejected.contains(key));

@@ -189,7 +189,7 @@ async fn add_references_if_unchanged(
     let scope = TenantScope::new(&live.policy, folder, client, &live.name);
     let work = Box::pin(write_page_with_retries(&live.policy, &sink, &page));
     let incomplete = scope.with_tenants_active(&tenants, work).await?;
-    warn_of_outdated_indexes(session, &live.name, outdated.load(Ordering::Relaxed));
+    warn_of_outdated_indexes(session, &live.name, outdated.load(Ordering::Relaxed), true);
     Ok(incomplete.len())
 }
 

@@ -32,6 +32,8 @@ pub(in crate::commands) struct IndexingState {
     pub reindexer: Arc<Reindexer>,
     /// The number of objects whose indexes an append of references has outdated, and of which nobody was warned yet.
     pub outdated_objects: Arc<AtomicU64>,
+    /// The objects whose writes an earlier attempt has left unfinished, until this attempt writes them again.
+    pub interrupted: Mutex<BTreeSet<Key>>,
     /// The server's uptime before the first write, by which a later restart is detected. Set only if the job has a rate
     /// limit.
     uptime: OnceLock<Option<Uptime>>,
@@ -60,8 +62,10 @@ impl IndexingState {
         folder: &Arc<JobFolder>,
         definition: &Definition,
     ) -> Result<Self> {
+        let reindexer = reindexer_with_recorded_doubts(client, folder, definition)?;
         Ok(IndexingState {
-            reindexer: reindexer_with_recorded_doubts(client, folder, definition)?,
+            interrupted: Mutex::new(BTreeSet::from_iter(reindexer.keys_needing_repair())),
+            reindexer,
             outdated_objects: Arc::default(),
             uptime: OnceLock::new(),
             recent: Mutex::default(),

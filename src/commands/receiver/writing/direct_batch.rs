@@ -35,6 +35,10 @@ impl Target<'_> {
         references: Option<&ReferenceSink>,
         page: &Page,
     ) -> Result<IncompleteObjects> {
+        if let Some(sink) = references {
+            self.wait_for_earlier_appends(policy, sink, page).await?;
+        }
+
         let batch = batch_from_page(objects, page)?;
         let reindexer = &self.indexing.reindexer;
         self.record_writes_and_invalidate_checks(&page.keys)?;
@@ -67,6 +71,31 @@ impl Target<'_> {
         self.ensure_replicas_agree(stored, ObjectChangeKind::Written)
             .await?;
         Ok(IncompleteObjects { refused, unlinked })
+    }
+
+    /// Waits for an append that an earlier attempt may have sent for objects of the page. Only a list with a missing
+    /// target is appended here, but that can take the server minutes.
+    async fn wait_for_earlier_appends(
+        &self,
+        policy: &Policy,
+        sink: &ReferenceSink,
+        page: &Page,
+    ) -> Result<()> {
+        let keys = BTreeSet::from_iter(page.keys.iter().cloned());
+        let awaited = &keys & &*self.indexing.interrupted.lock();
+        if awaited.is_empty() {
+            return Ok(());
+        }
+
+        let mut batch = batch_from_page(sink, &page.only(|key| awaited.contains(key)))?;
+        batch.expect_earlier_append();
+        let mut tries = policy.tries("read references");
+        while let Err(error) = Box::pin(sink.wait_for_lost_appends(&mut batch)).await {
+            tries.pause(error).await?;
+        }
+        let mut interrupted = self.indexing.interrupted.lock();
+        interrupted.retain(|key| !awaited.contains(key));
+        Ok(())
     }
 }
 

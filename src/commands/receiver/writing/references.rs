@@ -22,19 +22,22 @@ use crate::printed::{Flag, PrintedCommand};
 const MAX_COMMANDS_IN_WARNING: usize = 3;
 
 /// Warns that `count` objects of a collection that indexes null states or times have got a list with a missing target.
-/// Such a list can only be appended, and indexing the object again does not correct every answer.
+/// Such a list can only be appended, and indexing the object again does not correct every answer. With `is_resumed`, an
+/// earlier attempt may have written more of them.
 pub(in crate::commands::receiver) fn warn_of_outdated_indexes(
     session: &Session,
     name: &CollectionName,
     count: u64,
+    is_resumed: bool,
 ) {
     if count > 0 {
+        let at_least = if is_resumed { "at least " } else { "" };
+        let objects = counted(count, "object");
         session.warn(&format!(
-            "{} of `{name}` with a reference to a missing object: the server keeps outdated null \
-             states or times for such objects, so aggregations with a filter can be wrong, and \
-             without a vector also filters and a time to live; to avoid that, restore the referred \
-             collection first",
-            counted(count, "object")
+            "{at_least}{objects} of `{name}` with a reference to a missing object: the server \
+             keeps outdated null states or times for such objects, so aggregations with a filter \
+             can be wrong, and without a vector also filters and a time to live; to avoid that, \
+             restore the referred collection first"
         ));
     }
 }

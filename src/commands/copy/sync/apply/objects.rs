@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::StandbyUpdater;
+use crate::commands::copy::migration::batch::ReferredObjects;
 use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::scan::read_key_batch;
 use crate::commands::copy::sync::searchable::SyncedObjects;
@@ -92,6 +93,12 @@ async fn sync_objects_in_window(group: &[StandbyUpdater<'_>], window: &Window) -
     for follower in ordered {
         follower.apply_window_changes(window).await?;
     }
+    for follower in group.iter().filter(|it| it.copier.postpones_references()) {
+        follower
+            .copy_again(&follower.rejected_keys_in(window))
+            .await?;
+    }
+
     // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
     let mut before = usize::MAX;
     loop {
@@ -101,9 +108,7 @@ async fn sync_objects_in_window(group: &[StandbyUpdater<'_>], window: &Window) -
             return Ok(());
         }
         for (follower, keys) in group.iter().zip(rejected) {
-            for some in keys.chunks(follower.batch_size()) {
-                follower.copy_differing_objects(some).await?;
-            }
+            follower.copy_again(&keys).await?;
         }
     }
 }
@@ -178,7 +183,9 @@ impl StandbyUpdater<'_> {
             .reader_for_range(after.clone(), until.clone());
         while let Some(keys) = self.next_key_batch(&mut changed).await? {
             // The standby has an outdated version of an object that the source has deleted since the scan.
-            let vanished = self.copy_differing_objects(&keys).await?;
+            let vanished = self
+                .copy_differing_objects(&keys, ReferredObjects::MayFollow)
+                .await?;
             if !vanished.is_empty() {
                 let more = vanished.len() as u64;
                 let all = self.vanished.fetch_add(more, Ordering::Relaxed) + more;
@@ -198,6 +205,15 @@ impl StandbyUpdater<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Copies these rejected objects once more, after all other objects of their window.
+    async fn copy_again(&self, keys: &[Key]) -> Result<()> {
+        for some in keys.chunks(self.batch_size()) {
+            self.copy_differing_objects(some, ReferredObjects::AreWritten)
+                .await?;
+        }
+        Ok(())
     }
 
     fn rejected_keys_in(&self, window: &Window) -> Vec<Key> {
@@ -244,7 +260,10 @@ impl StandbyUpdater<'_> {
         )?;
         // An object that was not deleted is back in the source, or the standby cannot delete it.
         if !kept.is_empty() {
-            let stuck = self.copy_differing_objects(&kept).await?.into_iter();
+            let stuck = self
+                .copy_differing_objects(&kept, ReferredObjects::MayFollow)
+                .await?
+                .into_iter();
             let reason = "it was deleted from the source, and the standby does not delete it";
             self.rejected
                 .lock()
@@ -255,7 +274,11 @@ impl StandbyUpdater<'_> {
 
     /// Copies those of these objects that differ between source and standby, and records their versions. Returns the
     /// keys of those that only the standby has.
-    async fn copy_differing_objects(&self, keys: &[Key]) -> Result<Vec<Key>> {
+    async fn copy_differing_objects(
+        &self,
+        keys: &[Key],
+        referred: ReferredObjects,
+    ) -> Result<Vec<Key>> {
         let standby = &self.standby;
         let comparison = &self.copier.comparison;
         self.member.session.stop.check()?;
@@ -270,7 +293,10 @@ impl StandbyUpdater<'_> {
         let dangling = self.record_dangling_reference_keys(&ours, &theirs).await?;
         ours.retain(|key, _| !dangling.contains(key));
         let mut rejects = page.unreadable.clone();
-        rejects.extend(self.write_differing_objects(page, &ours, &theirs).await?);
+        rejects.extend(
+            self.write_differing_objects(page, &ours, &theirs, referred)
+                .await?,
+        );
         let failed: BTreeMap<Key, String> =
             rejects.into_iter().map(|it| (it.key, it.reason)).collect();
         // Mark the failed objects as uncertain, or the next sync would trust the version that an earlier one has
@@ -355,6 +381,7 @@ impl StandbyUpdater<'_> {
         page: Page,
         ours: &Contents,
         theirs: &Contents,
+        referred: ReferredObjects,
     ) -> Result<Vec<Reject>> {
         let target = &self.member.target;
         let mut differing = BTreeSet::new();
@@ -404,7 +431,7 @@ impl StandbyUpdater<'_> {
             });
             let copied = self
                 .copier
-                .write_page(self.member, selection.of(page)?)
+                .write_page_referring_to(self.member, selection.of(page)?, referred)
                 .await?;
             self.done.lock().copied += copied.written.len() as u64;
             rejects = [copied.refused, copied.unlinked].concat();
