@@ -124,6 +124,7 @@ async fn read_collection_details(
         Vec::new()
     };
     words.extend(vectors.named);
+
     let (count, tenants, inactive_tenants) = if definition.has_tenants()? {
         let tenants = session.server_handle(client).tenants(&name).await?;
         let active = active_tenants_among(&tenants);
@@ -144,6 +145,7 @@ async fn read_collection_details(
             None,
         )
     };
+
     let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
     Ok(CollectionDetails {
         row: CollectionRow {

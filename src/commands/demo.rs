@@ -339,6 +339,7 @@ async fn restore_with_faults(
     ];
     let batches = objects / WRITE_BATCH;
     let path = STORE;
+
     let lost = sandbox
         .faults()
         .add(Rule::new("POST", path, When::Nth(3..=3), Fault::ResetAfter));
@@ -356,6 +357,7 @@ async fn restore_with_faults(
         When::Nth(last as u64..=u64::MAX),
         Fault::ResetAfter,
     ));
+
     let kill_at = KillPoint {
         method: "POST",
         path,
@@ -366,6 +368,7 @@ async fn restore_with_faults(
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let before = sandbox.count("POST", path);
+
     if sandbox.faults().struck(lost) == 0 || sandbox.faults().struck(away) == 0 {
         return Err(Error::new(
             Kind::Failed,
@@ -377,6 +380,7 @@ async fn restore_with_faults(
         "restore: killed (SIGKILL) after {before} of about {batches} batches, with {} stored and not indexed",
         counted(sandbox.store().unfindable(COPY).len() as u64, "object")
     ));
+
     sandbox.faults().clear();
     stage.run_expecting_success(&words).await?;
     let sent = sandbox.count("POST", path);

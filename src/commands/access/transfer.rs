@@ -151,6 +151,7 @@ impl<'a> Transfer<'a> {
         let keys = self.open_key_file()?;
         let there = check_version_and_read_rules(session, client).await?;
         let (items, left_out) = self.missing_access_items(&there);
+
         let mut plan = Plan::new("add the missing roles, users and assignments");
         plan.field("server", client.address());
         let words: Vec<String> = items.iter().map(ToString::to_string).collect();
@@ -158,12 +159,14 @@ impl<'a> Transfer<'a> {
             plan.words("add", item);
         }
         session.show_plan(plan.member("access_added", words));
+
         if !left_out.is_empty() {
             session.warn(&format!(
                 "these users are created only with --new-keys-to FILE, because keys cannot be restored: {}",
                 some_of(&left_out)
             ));
         }
+
         let users = items.iter().filter_map(|item| match item {
             AccessItem::User(name, _) => Some(name.as_str()),
             _ => None,
@@ -172,6 +175,7 @@ impl<'a> Transfer<'a> {
             self.check_users_creatable(&users.collect::<Vec<_>>(), keys)
                 .await?;
         }
+
         let actions: BTreeSet<&str> = items
             .iter()
             .flat_map(permissions_needed_to_add)
@@ -243,6 +247,7 @@ impl<'a> Transfer<'a> {
         let client = &self.client;
         let mut keys = self.open_key_file()?;
         let mut there = check_version_and_read_rules(session, client).await?;
+
         // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
         let is_awaited = |user: &str| {
             keys.as_ref()
@@ -250,6 +255,7 @@ impl<'a> Transfer<'a> {
         };
         there.users.retain(|name, _| !is_awaited(name));
         let (items, left_out) = self.missing_access_items(&there);
+
         let mut refused = Vec::new();
         for item in &items {
             session.stop.check()?;
@@ -264,6 +270,7 @@ impl<'a> Transfer<'a> {
                 Ok(()) => self.has_added.store(true, Ordering::Relaxed),
             }
         }
+
         // Most replies have no body, so only the lists show what was done.
         let there = check_version_and_read_rules(session, client).await?;
         let (missing, _) = self.missing_access_items(&there);
@@ -275,6 +282,7 @@ impl<'a> Transfer<'a> {
         let is_incomplete = !missing.is_empty() || !left_out.is_empty() || !refused.is_empty();
         self.is_incomplete
             .fetch_or(is_incomplete, Ordering::Relaxed);
+
         self.warn_of_remaining_differences(&there);
         let added = items.iter().filter(|it| !refused.contains(it));
         let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();

@@ -299,6 +299,7 @@ fn find_latest_base<'a>(
     let is_base =
         |it: &&Archived| it.entry.is_complete && earlier.outline_of_archive(it).features.is_base();
     let base = related.clone().rfind(is_base);
+
     if let Some((file, error)) = earlier.unreadable.last().filter(|(file, _)| {
         !is_differential_archive_name(file) && base.is_none_or(|base| *file > base.entry.file)
     }) {
@@ -307,6 +308,7 @@ fn find_latest_base<'a>(
             _ => format!("`{file}` cannot be read"),
         });
     }
+
     let base = base.ok_or("there is no complete base that was made with these flags")?;
     let name = &base.entry.file;
     let age = now.duration_since(base.entry.timestamp);
@@ -316,6 +318,7 @@ fn find_latest_base<'a>(
             "the base `{name}` is older than {limit} (--full-every)"
         ));
     }
+
     // A failed verification of a differential also rules out its base: the cause may lie in the base, or in a change
     // without a new update time.
     let is_on_it = |it: &Archived| {

@@ -83,6 +83,7 @@ impl Backup<'_> {
     ) -> Result<Verification> {
         // Tenants are compared in their original states, and activated again as for the backup.
         self.undo_changes_if_same_collection().await?;
+
         self.session.reporter.event(&Event::Stage {
             doing: &format!("verify the archive of `{}`", self.request.collection),
         });
@@ -104,10 +105,12 @@ impl Backup<'_> {
             }
             read => read?,
         };
+
         if archive.is_encrypted() && archive.is_readable() {
             self.folder.update_state(|state| DECRYPTED.set(state))?;
         }
         *self.checked.lock() = Some((archive, proof));
+
         let made = match compared {
             Compared::Objects(found) => {
                 let found = std::future::ready(found.map(|it| *it));
@@ -126,6 +129,7 @@ impl Backup<'_> {
                 "the archive differs from the collection".to_owned(),
             )?;
         }
+
         made.or_else(|error| match error.kind() {
             _ if error.is_transient() => Err(not_compared_error(error)),
             Kind::Difference => self.handle_damaged_archive(facts, &error),

@@ -178,6 +178,7 @@ impl Backup<'_> {
         if self.request.schema_only || is_complete && !is_open {
             return Ok(Compared::default());
         }
+
         let has_changed = counts[1] != counts[2] || !self.selection.selects_objects();
         let why = if is_open {
             "because the counts do not prove that the replica was complete"
@@ -188,6 +189,7 @@ impl Backup<'_> {
         };
         let doing = &format!("compare ids of `{name}`, {why}");
         self.session.reporter.event(&Event::Stage { doing });
+
         let all = &self.seen.chosen;
         let presence = &self.seen.presence;
         let progress = self
@@ -196,6 +198,7 @@ impl Backup<'_> {
         if !is_open {
             return Box::pin(self.compare_ids_and_counts(job, facts, &progress)).await;
         }
+
         let waiting = self.session.context().policy.apart();
         let mut check =
             StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
@@ -206,12 +209,14 @@ impl Backup<'_> {
         {
             check.await_replica_repair_round().await?;
         }
+
         loop {
             self.refresh_tenant_states().await?;
             check.record_counts_before_read().await?;
             let census = Box::pin(self.compare_all_ids(job, facts, &progress))
                 .await?
                 .census;
+
             if let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? {
                 self.repeat_if_objects_lost(census.lost)?;
                 // An object that was rewritten during the backup counts as added. So an added object may have
@@ -431,6 +436,7 @@ pub(super) fn describe_changes_during_backup(
     } else {
         ("added", "deleted")
     };
+
     let mut notes = Vec::new();
     if job.tally.rejected > 0 {
         notes.push(format!(
@@ -456,6 +462,7 @@ pub(super) fn describe_changes_during_backup(
             counted(census.removed, "object")
         ));
     }
+
     notes.extend(facts.tenants.iter().flat_map(|it| it.notes.clone()));
     notes.extend(describe_why_aliases_missing(facts));
     notes.extend(

@@ -75,6 +75,7 @@ impl Backup<'_> {
         } else {
             UnfinishedArchive::new(self.storage.clone(), header, format, codec)
         };
+
         // An earlier attempt may have chosen a name and created the archive.
         let chosen = ARCHIVE.of(&state)?;
         let last = match chosen {
@@ -83,6 +84,7 @@ impl Backup<'_> {
         };
         let first = self.lease.as_ref().map_or(1, |lease| lease.first_number);
         let first = first.max(last + 1);
+
         for number in (first..=MOST_IN_A_SECOND).chain(1..first) {
             let draft = draft.clone().numbered(number);
             let is_free = match &chosen {
@@ -99,6 +101,7 @@ impl Backup<'_> {
                 return Ok(draft);
             }
         }
+
         let path = draft.path();
         let message = format!(
             "all possible names for the archive are taken in the folder of `{}`",
@@ -169,11 +172,13 @@ impl Backup<'_> {
         };
         let mut header = Header::new(definition, contents, started)?;
         header.weaviate_version = SERVER_VERSION.of(&self.state)?.unwrap_or_default();
+
         let total = self.state.total;
         header.batch_size = engine::usual_batch(&self.state.spec.tuning, total);
         if self.request.schema_only {
             header.object_count = self.seen.count;
         }
+
         self.request.copy_selection_to_header(&mut header.options);
         header.options.tenants_hash = self.seen.selected_tenants_hash();
         header.options.skipped_tenants = self.seen.skipped.clone();
@@ -183,6 +188,7 @@ impl Backup<'_> {
             .iter()
             .map(CollectionName::to_string)
             .collect();
+
         header.options.job = self.state.job.to_string();
         header.options.incarnation = self.state.incarnation.clone().unwrap_or_default();
         let traits = TRAITS.of(&self.state)?.unwrap_or_default();
@@ -190,11 +196,13 @@ impl Backup<'_> {
             .options
             .incarnation
             .extend(traits.split_whitespace().map(str::to_owned));
+
         // Every attempt must create the same header, also after the server has moved.
         let address = CLUSTER.of(&self.state)?.unwrap_or_default();
         self.request
             .labels
             .copy_to_header_options(&mut header.options, &address);
+
         let filler = FILLER.of(&self.state)?;
         header
             .options
@@ -265,6 +273,7 @@ impl Backup<'_> {
         let doubts = census.map_or(Ok(Vec::new()), |_| self.incompleteness_reasons(facts))?;
         let is_final = census.is_some();
         let census = census.unwrap_or_default();
+
         let mut notes =
             describe_changes_during_backup(job, facts, census, !self.selection.filters.is_empty());
         let states = quantizers::recorded_training_states(
@@ -275,6 +284,7 @@ impl Backup<'_> {
         notes.extend(QuantizerTrainingStates::of(states).notes());
         notes.extend(self.all_members_declared_note()?);
         notes.extend(assurance);
+
         let tenants = facts
             .tenants
             .clone()
@@ -293,6 +303,7 @@ impl Backup<'_> {
             let is_complete = doubts.is_empty() && census.lost + job.tally.rejected == 0;
             notes.extend(self.restore_point_notes(job, &tenants, &definition, is_complete)?);
         }
+
         Ok(Ending {
             // The clock may have been set back during the backup.
             finished: Timestamp::now().max(self.folder.state()?.started_at()?),

@@ -31,6 +31,7 @@ const COMMA: &str = ",";
 
 pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Result<Identity> {
     request.refuse_append_only_conflicts()?;
+
     // Every option is named, so that a new one does not compile until it is decided here.
     let BackupOptions {
         collection,
@@ -59,12 +60,14 @@ pub(in crate::commands) fn backup_job_identity(request: &BackupOptions) -> Resul
         group: _,
         skips_offloaded: _,
     } = request;
+
     let destination = lookup::absolute_path(destination)?;
     let append_only = (APPEND_ONLY.to_owned(), "append-only".to_owned());
     let group = (READERS.to_owned(), "group".to_owned());
     let readers = is_group_readable.then_some(group);
     let blocked = (WRITES.to_owned(), "blocked".to_owned());
     let piped = (OUTPUT.to_owned(), "pipe".to_owned());
+
     let identity = Identity {
         tenants: tenants.clone(),
         with_data: !*schema_only,

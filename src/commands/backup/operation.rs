@@ -260,6 +260,7 @@ impl Operation for BackupOperation<'_> {
             lookup::find_collection_and_connect_grpc(session, client, &request.collection).await?;
         let filler = warn_of_unfinished_writers(session, client, &request.collection).await?;
         let selection = request.subset.to_checked_selection(&found.definition)?;
+
         let mut activated = BTreeSet::new();
         let mut reads_again = self.is_repeated;
         let mut roster = None;
@@ -274,17 +275,20 @@ impl Operation for BackupOperation<'_> {
                 roster = TenantRoster::load_from_job(&earlier.folder)?;
             }
         }
+
         let ranges = earlier.map(key_ranges_of_share).transpose()?.flatten();
         let reads = request.to_read_scope(ranges.as_deref());
         let continued = earlier.filter(|it| it.will_be_resumed() && !session.is_dry_run);
         let definition =
             (request.subset).schema_with_selected_properties(found.definition.clone())?;
+
         let is_first_look = roster.is_none();
         let mut marks = None;
         if is_first_look && request.records_restore_point(&definition)? {
             let read = self.earlier_archives_reader().read_restore_marks();
             marks = Some(map_destination_error(read, self.destination_flag)?);
         }
+
         let inspect = |reads| {
             Box::pin(InspectedSource::inspect(
                 session, client, &found, reads, &activated,
@@ -296,6 +300,7 @@ impl Operation for BackupOperation<'_> {
             }
             None => (inspect(reads).await?, None),
         };
+
         let lineage = self.choose_or_load_lineage(continued, &seen, reads_again)?;
         if let Some(marks) = &marks {
             point = Some(
@@ -306,11 +311,13 @@ impl Operation for BackupOperation<'_> {
         if let Some(due) = point.as_ref().and_then(|it| it.due.as_ref()) {
             seen.skip_inactive_tenants_except(due);
         }
+
         // If the server refuses to activate tenants, a new job archives the active ones, and ends incomplete.
         if is_first_look && self.server_refuses_tenant_activation(&seen).await? {
             let inactive = Inactive::Skip;
             seen = inspect(ReadScope { inactive, ..reads }).await?;
         }
+
         let is_spared =
             filler.is_some() && Box::pin(self.writers_avoid_selected_tenants(&seen)).await?;
         Ok(BackupPlan {
@@ -455,6 +462,7 @@ impl Operation for BackupOperation<'_> {
             lineage,
             ..
         } = &*plan;
+
         let marks = seen.collect_identity_marks().await?;
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
@@ -464,6 +472,7 @@ impl Operation for BackupOperation<'_> {
             // change.
             folder.save_definition(found.definition.text())
         };
+
         new.create(self.identity.clone(), fill, |state| {
             state.incarnation = Some(seen.incarnation.shards.clone());
             source_fingerprint::record_source_fingerprint(
@@ -476,6 +485,7 @@ impl Operation for BackupOperation<'_> {
             unrestorable_parts::init_undeclared_members_note(state);
             seen.record_tenant_selection(state);
             job_settings::record_options_for_resume(request, state);
+
             if let Some(job) = &plan.filler {
                 FILLER.set(state, &job.to_string());
             }
@@ -485,10 +495,12 @@ impl Operation for BackupOperation<'_> {
             if let Some(base) = &lineage.base {
                 BASE.set(state, &base.name);
             }
+
             let total = if request.schema_only { 0 } else { seen.count };
             // The number of selected objects and of those in inactive tenants is unknown.
             let is_known = seen.to_activate.is_empty() && !request.subset.selects_objects();
             state.total = is_known.then_some(total);
+
             state.address = Some(client.address().to_owned());
             CLUSTER.set(state, &client.address().to_owned());
             SERVER_VERSION.set(state, &found.version);
@@ -508,6 +520,7 @@ impl Operation for BackupOperation<'_> {
         let guard = self.new_identity_guard(&claimed)?;
         let base = plan.lineage.base.iter().map(|base| base.name.as_str());
         let mut in_use = ArchivesInUse::mark_bases_for_backup(&self.identity, storage, base);
+
         let seen_marks = plan.point.as_ref().map(|it| it.seen_marks.clone());
         let had_marks = seen_marks.as_ref().is_some_and(|it| !it.is_empty());
         let verb = Backup {
@@ -533,15 +546,18 @@ impl Operation for BackupOperation<'_> {
             new_archives: self.new_archives,
             session,
         };
+
         let outcome = session
             .run_job_or_share(&verb, claimed, RecordedJob::of(&before).requested_name())
             .await;
         let is_done = matches!(outcome, Ok(Some(_)));
         in_use.is_kept = !is_done;
+
         let put_back = verb.undo_temporary_changes(&outcome).await;
         if let Ok(Some(summary)) = &outcome {
             self.write_finished_backup_records(&verb, summary)?;
         }
+
         let Backup {
             lease,
             folder,
@@ -553,6 +569,7 @@ impl Operation for BackupOperation<'_> {
         let is_replaceable = guard.witness_renewal_count() == 0;
         // The guard holds a reference to the folder.
         drop(guard);
+
         let outcome = outcome.map_err(|error| match &lease {
             Some(lease) if lease.is_lost() => lease.lost_lease_error(),
             _ => error,
@@ -560,6 +577,7 @@ impl Operation for BackupOperation<'_> {
         // If the attempt failed, its error is returned instead of a failure to end the lease.
         let ended = lease.map_or(Ok(()), |lease| lease.release(is_done));
         put_back?;
+
         let summary = match outcome {
             Ok(Some(summary)) => summary,
             Ok(None) => return ended.map(|()| Outcome::default()),
@@ -579,6 +597,7 @@ impl Operation for BackupOperation<'_> {
             }
         };
         ended?;
+
         self.remove_obsolete_records(&folder, &summary, had_marks);
         let archive = storage.path(&recorded_archive_name(&folder)?);
         let restore = self.restore_since_start(&folder, seen_marks.as_deref())?;

@@ -44,10 +44,12 @@ pub(super) fn build_backup_plan(
     }
     .field("format", request.format.name());
     plan.field("compression", request.codec.name());
+
     request
         .subset
         .add_count_to_plan(&mut plan, seen.count, selected, seen.to_activate.len());
     lookup::add_schema_summary(&mut plan, &found.definition);
+
     if !seen.tenants.is_empty() {
         let all = seen.tenants.len() as u64;
         let selected = seen
@@ -68,6 +70,7 @@ pub(super) fn build_backup_plan(
     } else {
         plan.typed("tenants", "none", 0);
     }
+
     plan.field("protocol", seen.live.choose_read_plan(seen.fields));
     if request.retention_policy().is_some() {
         plan.words(

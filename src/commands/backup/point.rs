@@ -260,6 +260,7 @@ impl Backup<'_> {
         };
         let address = super::CLUSTER.of(&self.state)?.unwrap_or_default();
         let (read, left_out) = self.split_read_and_skipped_tenants(job, tenants)?;
+
         let mut record = match start.earlier {
             Some(earlier) => earlier,
             None if left_out.is_empty() => PointRecord::default(),
@@ -273,6 +274,7 @@ impl Backup<'_> {
             }
         };
         record.seen_marks = start.seen_marks;
+
         let was_active = self
             .seen
             .chosen
@@ -284,6 +286,7 @@ impl Backup<'_> {
         {
             record.note_tenant_active(&TenantHash::from_name(name));
         }
+
         let mut halved = record.halved_holders(&read, &left_out);
         let mut shrunk = Vec::new();
         if self.request.activate_every.is_some() {
@@ -294,6 +297,7 @@ impl Backup<'_> {
             record.hide_counts();
             halved.clear();
         }
+
         let context = BackupContext {
             address,
             schema: SchemaShape::of(definition)?,

@@ -45,6 +45,7 @@ impl SafetyBackup {
     ) -> Result<Self> {
         let session = driver.session;
         let unsaved = |error| backup_failed_error(error, verb);
+
         // An archive that is a single file is appended to, which object stores do not support.
         let needs_folder = storage::is_remote(&wanted.destination)
             || wanted.encrypt_to.is_some()
@@ -56,8 +57,10 @@ impl SafetyBackup {
             Format::Json
         };
         wanted.verify = true;
+
         check_completeness_provable(session, client, &wanted.collection, "--backup-to").await?;
         let storage = wanted.open_destination_storage(session).map_err(unsaved)?;
+
         let own = NewArchives::default();
         let new = driver.new_archives.unwrap_or(&own);
         let driver = Driver {
@@ -66,6 +69,7 @@ impl SafetyBackup {
         };
         let outcome = back_up(&driver, server, &wanted, storage, FollowUpBackup::Always).await;
         let outcome = outcome.map_err(unsaved)?;
+
         let proof = outcome.archive.as_ref().and_then(|it| new.take_proof(it));
         let (0, Some(proof)) = (outcome.exit_code, proof) else {
             let found = outcome
@@ -74,10 +78,12 @@ impl SafetyBackup {
                 .map_or("it is incomplete", String::as_str);
             return Err(unsaved(Error::new(Kind::Difference, found)));
         };
+
         let policy = session.context().policy;
         let path = proof.path().display().to_string();
         let archive = Archive::open_by(proof.path(), &policy).map_err(unsaved)?;
         let kept = SafetyArchive::protect_new(session, proof).map_err(unsaved)?;
+
         if archive
             .replica_read_guarantee()
             .is_some_and(|it| it != ReplicaReadGuarantee::Proven)
@@ -87,6 +93,7 @@ impl SafetyBackup {
                 "stop all writes to the collection, or pass the address of each node with --node-url",
             )));
         }
+
         let last_update = reconcile::latest_update_in_archive(&policy, &archive).await;
         Ok(SafetyBackup {
             last_update: last_update.inspect_err(|_| mark_if_found_damaged(&archive))?,

@@ -155,15 +155,18 @@ impl Backup<'_> {
         if !self.seen.live.definition.has_tenants()? || self.request.schema_only {
             return Ok(None);
         }
+
         let mut now = self.current_tenant_states().await?;
         let mut held = self.archived_counts_by_tenant(job)?;
         let roster = TenantRoster::load_from_job(&self.folder)?;
         let is_cut = TENANT_CUT_SHORT.is_in(&self.folder.state()?);
+
         let mut states = Vec::new();
         let mut deleted = Vec::new();
         let mut changed = Vec::new();
         let mut unfinished = Vec::new();
         let mut woken = Vec::new();
+
         for TenantState { name, status } in self.seen.selected_tenants_and_unselected_count().0 {
             let tenant = Tenant::named(name);
             let now = now.remove(name).unwrap_or(*status);
@@ -179,6 +182,7 @@ impl Backup<'_> {
                     TenantStatus::Cold
                 },
             );
+
             match self.seen.presence.obstacle_to_reading_tenant(&tenant) {
                 _ if self.seen.chosen.binary_search(&tenant).is_err() => {
                     woken.extend((now == TenantStatus::Hot).then(|| name.clone()));
@@ -206,9 +210,11 @@ impl Backup<'_> {
                 }
                 _ => {}
             }
+
             changed.extend((now != *status).then_some(name.as_str()));
             states.push(state);
         }
+
         // Without the record of the tenants at its start, the job knows a tenant that was deleted between two attempts
         // only by its objects.
         states.extend(
@@ -220,12 +226,14 @@ impl Backup<'_> {
             patterns.is_empty() || patterns.iter().any(|it| matches_glob(it, name))
         });
         let created = Vec::from_iter(now.keys().map(String::as_str));
+
         // A job that refuses inactive tenants would not even start again.
         if !unfinished.is_empty() && self.request.inactive != Inactive::Refuse {
             self.abort_for_repeat_if_allowed(
                 "a tenant was deactivated while it was read".to_owned(),
             )?;
         }
+
         let notes = [
             count_and_names_message(
                 &created,
@@ -352,6 +360,7 @@ impl Backup<'_> {
             (skipped > 0)
                 .then(|| format!("left out: {}", counted(skipped as u64, "inactive tenant"))),
         );
+
         let offloaded = tenants
             .states
             .iter()
@@ -369,6 +378,7 @@ impl Backup<'_> {
                 some_of(&offloaded)
             ));
         }
+
         if self.is_before_clear {
             let absent = self
                 .seen

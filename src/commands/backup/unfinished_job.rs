@@ -43,6 +43,7 @@ impl BackupOperation<'_> {
             earlier.fate = Fate::Replaced(Some(why));
         }
         earlier.refuse_changed_settings(self.session, &self.identity)?;
+
         let session = self.session;
         let request = self.request;
         let client = &self.client;
@@ -50,6 +51,7 @@ impl BackupOperation<'_> {
         let policy = session.context().policy;
         let folder = &earlier.folder;
         let state = &earlier.state;
+
         let marks = IdentityMarks::read(folder, state, name)?;
         let same = match request.inactive {
             Inactive::Activate => {
@@ -64,6 +66,7 @@ impl BackupOperation<'_> {
             let why = same.reason_unproven();
             earlier.fate = Fate::Replaced(Some(format!("{why}; the backup starts over")));
         }
+
         if earlier.will_be_resumed() && !has_published_archive(state) {
             let job = &state.job;
             let replaced = |why: String| Fate::Replaced(Some(why));
@@ -80,6 +83,7 @@ impl BackupOperation<'_> {
                 same => decide_whether_job_resumes(session, state, client, same, true)
                     .map_err(|error| mention_only_copy(session, error, earlier))?,
             };
+
             if next == Resumption::PlanAgain {
                 earlier.fate = replaced(format!(
                     "job {job} has read nothing yet; the backup starts over"
@@ -96,7 +100,9 @@ impl BackupOperation<'_> {
                 ));
             }
         }
+
         self.undo_earlier_temporary_changes(earlier, &same).await?;
+
         let is_known =
             same.is_proven() || user_vouches_at_job_address(session, &earlier.state, client, &same);
         let starts_anew = !earlier.will_be_resumed() || has_published_archive(&earlier.state);
@@ -193,18 +199,21 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
+
         if DISCARDED.is_in(state) && !has_published_archive(state) {
             return Ok(Some(format!(
                 "job {} was interrupted while it was cancelled; the backup starts over",
                 state.job
             )));
         }
+
         if JOURNAL_LOST.is_in(state) {
             return Ok(Some(format!(
                 "the journal of job {} is from an earlier release; the backup starts over",
                 state.job
             )));
         }
+
         if let Some(base) = Lineage::load_from_job(&earlier.folder)?.base
             && !has_published_archive(state)
             && ARCHIVE
@@ -214,6 +223,7 @@ impl BackupOperation<'_> {
         {
             return Ok(Some(format!("{why}; the backup starts over")));
         }
+
         if self.request.inactive == Inactive::Skip
             && !has_published_archive(state)
             && !PLANNED.is_in(state)
@@ -226,6 +236,7 @@ impl BackupOperation<'_> {
                 state.job
             )));
         }
+
         Ok(second_attempt::reason_to_repeat(state)?
             .map(|why| format!("{why}; all objects are read again")))
     }

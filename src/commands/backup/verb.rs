@@ -143,6 +143,7 @@ impl Verb for Backup<'_> {
             .clone()
             .unwrap_or_else(|| self.tenant_states_at_start());
         let missing_tenants = self.describe_missing_tenants(&tenants, &mut notes);
+
         let changes = self.change_counts_if_differential()?;
         let unchanged = changes.map_or(0, |it| it.unchanged);
         self.session.reporter.notice(Notice::Unchanged(unchanged));
@@ -176,6 +177,7 @@ impl Verb for Backup<'_> {
             ));
         }
         notes.extend(self.assurance_record_handle().unproven_read_message()?);
+
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
             (0, false) => Verdict::Incomplete,
@@ -192,6 +194,7 @@ impl Verb for Backup<'_> {
                 verdict = Verdict::Different;
             }
         }
+
         notes.extend(self.describe_differential_outcome(job)?);
         if self.request.schema_only {
             self.session.reporter.notice(Notice::SchemaOnly);

@@ -163,9 +163,11 @@ impl Backup<'_> {
             ..
         } = self.compare_remaining_hashes(job, &since, progress).await?;
         self.record_changed_inactive_tenants(&since)?;
+
         let digests = digests.map(Digest);
         let sentence = |key| format!("archive and collection differ in object {key}");
         let mut findings = Vec::from_iter(named.iter().map(sentence));
+
         if lacking > 0
             && lacking == differences
             && self
@@ -175,6 +177,7 @@ impl Backup<'_> {
             *explained.entry(LATE.to_owned()).or_default() += std::mem::take(&mut differences);
             findings.clear();
         }
+
         if differences > NAMED {
             findings.push(format!(
                 "and {}",
@@ -184,6 +187,7 @@ impl Backup<'_> {
         let reasons = explained.iter();
         findings.extend(reasons.map(|(why, count)| format!("{why}: {}", grouped(*count))));
         findings.push(UNDECRYPTED.to_owned());
+
         let report = json!({
             "objects": objects, "digest": digests[1].to_string(), "differences": differences,
             "explained": explained, "is_decrypted": false,

@@ -190,6 +190,7 @@ impl<'a> Scan<'a> {
             lookup::check_grpc_is_same_server(session, client, name, first).await?;
             self.is_grpc_confirmed = true;
         }
+
         let tenants = BTreeSet::from_iter(window.clone());
         let before = self.check.checked_key_count();
         if let Some(mending) = self.mending {
@@ -197,6 +198,7 @@ impl<'a> Scan<'a> {
                 .finish_interrupted_writes_and_flush(&self.check, &tenants)
                 .await?;
         }
+
         let others = OtherWriters {
             grace: GRACE,
             since: client.server_time_after_last_reply(),
@@ -205,6 +207,7 @@ impl<'a> Scan<'a> {
         QueueWait::new(&self.check, &tenants)
             .while_queue_moves()
             .await?;
+
         let source = self
             .check
             .live
@@ -220,6 +223,7 @@ impl<'a> Scan<'a> {
             let mut misses = found.unwrap_or_default().misses;
             misses.retain(|it| Some(&it.key) > self.reported.as_ref());
             misses = Box::pin(self.check.confirm_misses(misses, others)).await?;
+
             if let Some(mending) = self.mending
                 && !misses.is_empty()
             {
@@ -233,10 +237,12 @@ impl<'a> Scan<'a> {
                 misses = Box::pin(self.check.confirm_misses(left, others)).await?;
                 self.report.mended += missed.saturating_sub(keys_of_misses(&misses).len()) as u64;
             }
+
             let has_failures = !self.check.describe_unchecked_parts().failures.is_empty();
             if has_failures && self.retain_active_tenants(window).await? {
                 return Ok(false);
             }
+
             self.report.add_search_misses(&misses);
             for miss in misses {
                 (self.on_miss)(&miss)?;
@@ -246,8 +252,10 @@ impl<'a> Scan<'a> {
                 break;
             }
         }
+
         // The listing skips a tenant that was deleted.
         self.retain_active_tenants(window).await?;
+
         self.report.objects += self.check.checked_key_count() - before;
         for (index, count) in self.check.take_counts_without_vector() {
             *self.report.without_vector.entry(index).or_default() += count;

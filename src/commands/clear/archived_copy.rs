@@ -76,6 +76,7 @@ impl ArchivedCopy {
         let client = &self.live.client;
         let name = &self.live.name;
         let policy = self.live.policy.apart();
+
         let (all, to_activate): (Vec<Tenant>, BTreeSet<Tenant>) = if definition.has_tenants()? {
             let cold = tenants.iter().filter(|it| it.status == TenantStatus::Cold);
             let cold = cold.map(|tenant| Tenant::named(&tenant.name));
@@ -94,14 +95,17 @@ impl ArchivedCopy {
         };
         let source = self.live.new_object_source(Fields::Properties, all.clone());
         let source = ActivatingSource::new(source, &self.live, folder, &all, &to_activate);
+
         if client.checks_replicas(name) && folder.obligations()?.iter().any(is_write_block) {
             let shards = client.shard_states(name).await?;
             if !shards.iter().any(|shard| shard.status.accepts_writes()) {
                 client.note_writes_blocked(name);
             }
         }
+
         let archive = Archive::open_by(Path::new(&self.path), &policy);
         let archive = archive.map_err(|error| safety.explain_failed_read(error))?;
+
         let active = all.iter().filter(|tenant| !to_activate.contains(tenant));
         let mut counts =
             ReadCompletenessCheck::new(&policy, client, name, active.cloned().collect());
@@ -115,6 +119,7 @@ impl ArchivedCopy {
                 !delete_schema && to_activate.is_empty(),
             ));
         }
+
         counts
             .require_proven_complete_read()
             .await

@@ -233,6 +233,7 @@ impl Operation for ClearOperation<'_> {
                         )
                     })?,
                 };
+
                 self.session.show_plan(&plan.plan);
                 if plan.clears_inactive_tenants {
                     self.session.warn(&format!(
@@ -253,6 +254,7 @@ impl Operation for ClearOperation<'_> {
                 plan
             }
         };
+
         // A resumed job uses the archive that it made before it started to delete, whatever this attempt asks for.
         if let Some(earlier) = earlier.filter(|it| it.will_be_resumed()) {
             let activates = self.request.inactive == ClearInactive::Activate;
@@ -396,6 +398,7 @@ impl ClearOperation<'_> {
         let session = self.session;
         let request = self.request;
         unfinished_job::check_plan_fits_new_job(request, plan)?;
+
         if let (None, Some(destination)) = (&plan.archived, &request.backup_to) {
             // The backup is a job of its own. It records the clear's options, so that resuming the backup also runs the
             // clear.
@@ -413,9 +416,11 @@ impl ClearOperation<'_> {
             let archived = saved.await?;
             plan.archived = Some(archived);
         }
+
         if !self.is_unloaded {
             unfinished_job::check_unchanged_since_plan(session, request, plan).await?;
         }
+
         let kept =
             SavedSchema::new(plan.found.definition.clone(), plan.tenants.clone()).to_json()?;
         let fill = |folder: &JobFolder| {

@@ -117,8 +117,10 @@ pub(in crate::commands) async fn plan_clear(
     let policy = session.context().policy;
     let name = &request.collection;
     let server_time = session.server_handle(&client).server_time().await?;
+
     let tenants = list_tenants(session, &client, request, &found).await?;
     let inactive = inactive_tenant_names(request, &tenants)?;
+
     let (method, why) = choose_method(request, &inactive)?;
     if found.is_there {
         let checked = check_inactive_and_offloaded_tenants(request, &tenants, &inactive, method);
@@ -128,12 +130,14 @@ pub(in crate::commands) async fn plan_clear(
         })?;
     }
     check_permissions(session, &client, request, method, &found, &tenants).await?;
+
     let to_activate: BTreeSet<Tenant> = match (method, request.inactive) {
         (ClearMethod::ById, ClearInactive::Activate) if !request.delete_schema => {
             inactive.iter().map(|name| Tenant::named(name)).collect()
         }
         _ => BTreeSet::new(),
     };
+
     let (shards, counts) = if found.is_there {
         (
             lookup::wait_for_shard_names(session, &client, name, &found.definition)
@@ -155,6 +159,7 @@ pub(in crate::commands) async fn plan_clear(
     )
     .await?;
     let count = selected.count.unwrap_or_else(|| sum_object_counts(&counts));
+
     let first = active_selected_tenants(request, &found, &tenants)?
         .into_iter()
         .next();
@@ -164,6 +169,7 @@ pub(in crate::commands) async fn plan_clear(
     {
         lookup::check_grpc_is_same_server(session, &client, name, &tenant).await?;
     }
+
     let mut plan = build_displayed_plan(
         request,
         &live,
@@ -179,6 +185,7 @@ pub(in crate::commands) async fn plan_clear(
         let fate = "will lead to no collection";
         source::add_aliases_to_plan(session, &client, name, fate, &mut plan).await?;
     }
+
     if session.is_dry_run {
         if is_size_unknown(request, &tenants, count) {
             estimate::add_unknown_size_line(&mut plan);
@@ -187,6 +194,7 @@ pub(in crate::commands) async fn plan_clear(
             add_dry_run_estimates(session, request, &live, method, &chosen, count, &mut plan).await;
         }
     }
+
     let mut marks = IdentityMarks::from_shard_names(shards);
     if selected.count.is_some() && marks.relies_on_witnesses() {
         marks.add_witnesses(selected.first.iter().cloned());
@@ -195,6 +203,7 @@ pub(in crate::commands) async fn plan_clear(
         let source = live.new_object_source(Fields::Keys, chosen);
         marks.add_witnesses(read_first_witnesses(&policy, &source).await?);
     }
+
     let mut plan = ClearPlan {
         plan,
         is_resumed: false,
@@ -289,6 +298,7 @@ fn build_displayed_plan(
     };
     plan.typed("exists", exists, found.is_there)
         .server(live.client.address(), &found.version);
+
     // The JSON member keeps its released words.
     let (words, member) = if request.delete_schema {
         ("objects and schema", "objects and definition")
@@ -299,6 +309,7 @@ fn build_displayed_plan(
         )
     };
     plan.typed("type", words, member);
+
     let uncounted = if request.inactive == ClearInactive::Skip {
         0
     } else {
@@ -318,6 +329,7 @@ fn build_displayed_plan(
         tenants.len(),
     )
     .field("protocol", live.choose_read_plan(Fields::Keys));
+
     plan.member("deletes_collection", request.delete_schema);
     if let Some(folder) = &request.backup_to {
         plan.field("backup to", folder.display());
@@ -325,6 +337,7 @@ fn build_displayed_plan(
     if request.block_writes {
         plan.words("writes refused", "until the collection is deleted");
     }
+
     if !inactive.is_empty() {
         let fate = match (request.inactive, request.delete_schema) {
             (ClearInactive::Activate, _) => "activated to count their objects first",
@@ -501,6 +514,7 @@ fn check_inactive_and_offloaded_tenants(
             "pass --activate-tenants to count them first, --skip-inactive to keep them, {uncounted}or select others with --tenant"
         )
     };
+
     match (inactive.first(), request.inactive) {
         (Some(first), ClearInactive::Refuse) => return Err(Error::new(
             Kind::TargetRefused,
@@ -542,6 +556,7 @@ fn check_inactive_and_offloaded_tenants(
         }
         _ => {}
     }
+
     if method == ClearMethod::Recreate && !request.delete_schema {
         recreate::refuse_offloaded_tenants(name, tenants)
     } else {

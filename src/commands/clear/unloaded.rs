@@ -34,6 +34,7 @@ pub(super) async fn plan_unloaded_collection_removal(
     if found.definition.has_tenants()? {
         tenants = session.server_handle(client).tenants(name).await?;
     }
+
     permissions::check_api_key_permissions(
         session,
         client,
@@ -41,6 +42,7 @@ pub(super) async fn plan_unloaded_collection_removal(
         &[Some(StepNeedingPermission::DeleteCollection)],
     )
     .await?;
+
     let mut plan = Plan::new(format!("delete collection `{name}`"));
     plan.typed("exists", "yes", true)
         .server(client.address(), &found.version)
@@ -51,6 +53,7 @@ pub(super) async fn plan_unloaded_collection_removal(
     plan.number("tenants", tenants.len() as u64)
         .member("deletes_collection", true)
         .field("method", "delete the collection");
+
     let is_whole = error.unloaded().is_some_and(|it| it.is_whole);
     if !is_whole {
         plan.words("intact shards", "also deleted, on every node");
@@ -68,6 +71,7 @@ pub(super) async fn plan_unloaded_collection_removal(
         &mut plan,
     )
     .await?;
+
     session.warn(&format!("{error}; its objects could not be counted"));
     if !tenants.is_empty() {
         session.warn(&format!(
@@ -76,6 +80,7 @@ pub(super) async fn plan_unloaded_collection_removal(
              again with --restart"
         ));
     }
+
     Ok(ClearPlan {
         clears_inactive_tenants: false,
         plan,

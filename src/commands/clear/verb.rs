@@ -173,6 +173,7 @@ impl Clear<'_> {
                 _ => Err(self.recreation.reappeared_collection_error()),
             };
         }
+
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
         // An earlier attempt may have failed in this stage, and deactivated the tenants again.
         self.activate_tenants_to_clear(facts).await?;
@@ -181,6 +182,7 @@ impl Clear<'_> {
         } else {
             0
         };
+
         let all = self
             .client
             .count_in(name, &self.tenants_for_final_count(facts).await?)
@@ -192,12 +194,14 @@ impl Clear<'_> {
             witnesses,
             total: Some(all),
         };
+
         if all > 0 && self.deletes_by_id(facts) {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
             let proof = self.recreation.prove_safety()?;
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
             let source = self.deletion_source(Some(&proof), Fields::KeysOverRest);
+
             self.wait_until_replicas_agree(&proof).await?;
             let progress = self.open_final_count_progress(all).await?;
             let remains = reconcile::retry_deletes_and_count_remaining(
@@ -210,6 +214,7 @@ impl Clear<'_> {
                 &progress,
             );
             let remains = remains.await?;
+
             left.all = remains.stuck + remains.newer;
             left.stuck = remains.stuck;
             left.unread = remains.unread;
@@ -554,6 +559,7 @@ impl Verb for Clear<'_> {
         if let Some(first) = &facts.differs {
             notes.push(format!("the re-created schema differs: {first}"));
         }
+
         let verdict = if notes.is_empty() {
             Verdict::Complete
         } else {
@@ -563,6 +569,7 @@ impl Verb for Clear<'_> {
             &self.folder,
             &mut notes,
         )?);
+
         let mut tally = job.tally;
         if self.deletes_by_id(facts) {
             tally.accepted += left.witnesses;
@@ -572,6 +579,7 @@ impl Verb for Clear<'_> {
                 tally.accepted += facts.inactive_object_count()?;
             }
         }
+
         notes.extend(
             self.request
                 .subset
@@ -592,6 +600,7 @@ impl Verb for Clear<'_> {
         if self.request.inactive == ClearInactive::Skip && self.has_inactive {
             notes.push("inactive tenants were not cleared".to_owned());
         }
+
         Ok(Summary {
             verdict,
             tally,

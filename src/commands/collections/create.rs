@@ -39,9 +39,11 @@ pub async fn create_collection(
         let wanted = Definition::choose(all, name.as_ref())?;
         all = vec![name.map_or(Ok(wanted.clone()), |name| with_name(&wanted, &name))?];
     }
+
     let client = Client::new(connection, Role::Target)?;
     let names: Vec<CollectionName> = all.iter().map(Definition::name).collect::<Result<_>>()?;
     check_schemas_creatable(session, &client, &names, &all, file).await?;
+
     // A reference to a collection that does not exist yet is added afterwards.
     let mut postponed = Vec::new();
     let mut made = Vec::new();
@@ -69,6 +71,7 @@ pub async fn create_collection(
         };
         made.push(create_from_schema(session, connection, first, Some(file)).await?);
     }
+
     for (name, property) in &postponed {
         session
             .server_handle(&client)
@@ -214,6 +217,7 @@ pub(crate) async fn create_from_schema(
     let name = wanted.name()?;
     let client = Client::new(connection, Role::Target)?;
     let version = lookup::connect_and_check_version(session, &client).await?;
+
     let mut plan = Plan::new(format!("create collection `{name}`"));
     plan.server(client.address(), &version);
     if let Some(file) = file {
@@ -221,6 +225,7 @@ pub(crate) async fn create_from_schema(
     }
     lookup::add_schema_summary(&mut plan, &wanted);
     session.show_plan(&plan);
+
     refuse_existing_collection(session, &client, &name).await?;
     // The definitions of a file were checked together, before the first one was created.
     if file.is_none() {
@@ -229,6 +234,7 @@ pub(crate) async fn create_from_schema(
     if session.is_dry_run {
         return Ok(wanted);
     }
+
     let creatable = creation_requests_with_final_settings(&wanted)?;
     creatable
         .left_out
@@ -238,6 +244,7 @@ pub(crate) async fn create_from_schema(
     if let Some(update) = &creatable.then_update {
         session.server_handle(&client).update(&name, update).await?;
     }
+
     let mut differences = definition_holds(&wanted, &made)?;
     if let Some(dropped) = SettingDifference::take_dropped_tuning_as_warning(&mut differences) {
         session.warn(&format!("collection `{name}`: {dropped}"));
@@ -257,6 +264,7 @@ pub(crate) async fn create_from_schema(
             PrintedCommand::of(Verb::Remove, &name)
         )));
     }
+
     session.emit_note(&format!("collection `{name}` is created"));
     Ok(made)
 }

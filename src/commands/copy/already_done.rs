@@ -38,6 +38,7 @@ pub(super) async fn earlier_outcome_if_still_equal(
     {
         return Ok(None);
     }
+
     let mut differing = 0;
     let mut unread = Vec::new();
     for (member, planned) in (0..).zip(group) {
@@ -59,6 +60,7 @@ pub(super) async fn earlier_outcome_if_still_equal(
         if request.block_writes.is_some_and(|block| block.stays) {
             check_source_still_blocked(session, planned, state).await?;
         }
+
         let found = compare_active_tenants(session, planned, state).await?;
         differing += found.differing;
         unread.push(found.unread_tenants);
@@ -67,6 +69,7 @@ pub(super) async fn earlier_outcome_if_still_equal(
             return Err(changed_target_error(planned, state, &what));
         }
     }
+
     let mut outcome = outcome_of_finished_job(session, state)?;
     for (planned, unread) in group.iter().zip(unread) {
         if stage::WANTED.is_in(state) {

@@ -562,6 +562,7 @@ impl Differences<'_> {
     ) -> Result<Option<ComparedGroup>> {
         let mut found = ComparedGroup::default();
         let mut doubtful = Vec::new();
+
         while found.ends_step.is_none()
             && found.changed.len() + doubtful.len() < self.of.objects_per_request()
         {
@@ -571,6 +572,7 @@ impl Differences<'_> {
                 }
                 break;
             };
+
             if let Some(walk) = &mut walk {
                 walk.count_key_as_work(&key);
                 // No step ends at a key that only the target has, because the source has already listed objects beyond
@@ -578,6 +580,7 @@ impl Differences<'_> {
                 let is_due = !matches!(pair, Pair::Second(_)) && walk.is_step_due();
                 found.ends_step = is_due.then(|| key.clone());
             }
+
             match pair {
                 Pair::Second(_) => found.changed.push((key, Change::Removed)),
                 _ if self.of.rejected.contains(&key) => {}
@@ -597,6 +600,7 @@ impl Differences<'_> {
                 Pair::Both(..) => {}
             }
         }
+
         if let Some(file) = &self.of.vanished {
             let vanished = found
                 .changed

@@ -60,6 +60,7 @@ impl CollectionCopy<'_> {
         let mut tenants = self.copied_tenants(facts)?;
         let existing = &made.active | &made.inactive;
         tenants.retain(|it| existing.contains(&self.request.tenant_in_target(it)));
+
         let comparison = |tenants: &[Tenant]| {
             let mut comparison = self.build_comparison(&now, tenants)?;
             comparison
@@ -69,6 +70,7 @@ impl CollectionCopy<'_> {
             comparison.began = 0;
             Ok(comparison)
         };
+
         let progress = self.open_stage_progress("check conflicts", facts).await?;
         let live = &self.seen.live;
         let mut count = self.load_difference_count_progress(&progress, &tenants)?;
@@ -88,6 +90,7 @@ impl CollectionCopy<'_> {
                 Box::pin(self.count_differences_by_window(&mut count, &window, &comparison));
             scope.with_tenants_active(&inactive, counted).await?;
         }
+
         match count.changes.changed {
             0 => Ok(()),
             count => {
@@ -132,9 +135,11 @@ impl CollectionCopy<'_> {
         });
         self.require_same_ends().await?;
         self.record_missing_replicas()?;
+
         let (mut changes, tenants, now) = erased(self.compare_all_tenants(facts)).await?;
         let copied_earlier = facts.changes.map_or(0, |it| it.copied_late);
         changes.copied_late = changes.copied_late.max(copied_earlier);
+
         let seen = &self.seen;
         let verifies = self.is_to_be_verified()?;
         changes.has_unread_tenants =
@@ -152,12 +157,14 @@ impl CollectionCopy<'_> {
             .properties_missing_in_target(facts, &now)?
             .names()
             .len() as u64;
+
         self.target.count_objects_and_record().await?;
         if !self.job_created_target(facts)? && !CATCH_UP.is_in(&self.target.folder.state()?) {
             // The target of a merge may hold other objects, unless `--catch-up` is meant to make it equal to the
             // source.
             changes.others = std::mem::take(&mut changes.removed);
         }
+
         // The comparison has left out the kept objects that are listed. The others have lost their versions too, so it
         // has counted them.
         let mut unlisted = MergeOutcomeCounts::from_receipts(job, self.number).kept;
@@ -165,6 +172,7 @@ impl CollectionCopy<'_> {
             unlisted = unlisted.saturating_sub(listed.count().await?);
         }
         changes.changed = changes.changed.saturating_sub(unlisted);
+
         if facts.catch_up_result().is_none() {
             changes.uncounted = self.count_tenants_changed_while_read()?;
         }
@@ -175,6 +183,7 @@ impl CollectionCopy<'_> {
             changes.uncounted = changes.uncounted.max(inactive as u64);
         }
         tenants.store_changed_tenant_counts(&mut changes);
+
         if facts.catch_up_result().is_none() {
             changes.gone = self
                 .count_rejects_since_deleted(&self.rejected_keys(facts)?, &tenants)
@@ -196,6 +205,7 @@ impl CollectionCopy<'_> {
             erased(self.compare_inactive_tenants(facts)).await?;
             let mut tenants = self.compare_and_activate_tenants(facts, &followed).await?;
             let now = self.read_both_schemas().await?;
+
             let mut repeats = 0;
             let mut changes = loop {
                 let error = match self
@@ -215,10 +225,12 @@ impl CollectionCopy<'_> {
                 }
                 repeats += u64::from(tenants.active == compared);
             };
+
             changes.add_object_counts(self.watch.differences_in(&tenants.inactive));
             if !self.is_live_migration()? {
                 return Ok((changes, tenants, now));
             }
+
             let mut later = self.compare_tenants(facts, &followed).await?;
             let mut due = self.due_tenants(facts, &later.inactive);
             due.extend(
@@ -229,6 +241,7 @@ impl CollectionCopy<'_> {
                     .cloned(),
             );
             rounds += 1;
+
             if due.is_empty() || rounds == MAX_TENANT_ROUNDS {
                 later.closed.extend(due.iter().map(Tenant::to_string));
                 self.record_uncompared_tenants(&later)?;
@@ -303,16 +316,19 @@ impl CollectionCopy<'_> {
         });
         let name = &self.request.collection;
         let policy = self.session.context().policy.apart();
+
         let stage = self.open_stage_progress("compare", facts).await?;
         let mut late = self
             .resume_copying_missing_objects(&stage, now, &tenants, &comparison)
             .await?;
+
         let progress = StageProgress::unrecorded();
         let mut check =
             StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
         if !self.source.counts_by_replica_majority() {
             check.await_replica_repair_round().await?;
         }
+
         loop {
             check.record_counts_before_read().await?;
             let mut count = self.load_difference_count_progress(&progress, &tenants)?;
@@ -321,6 +337,7 @@ impl CollectionCopy<'_> {
             let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? else {
                 continue;
             };
+
             let changes = count.changes;
             if changes.added + changes.lost == 0
                 || late.is_some()
@@ -374,11 +391,13 @@ impl CollectionCopy<'_> {
         presence.refresh_deactivations_and_deletions().await?;
         copied.retain(|it| !presence.is_deleted(it) && !facts.shared.deleted_tenants.contains(it));
         let has_tenants = self.source_definition.has_tenants()?;
+
         // The comparison activates the inactive tenants, and does not tell who else uses them meanwhile.
         let has_watched = self.watch.reset();
         let to_activate_in_target = self.target.deactivate_and_plan_reactivation().await?;
         let presence_in_target = self.track_target_tenants(&copied).await?;
         let is_target_followed = presence_in_target.is_some();
+
         let missed = NeverCopied::open(self, facts)?;
         let was_never_copied = |key: &Key, times: Times| {
             missed
@@ -392,11 +411,13 @@ impl CollectionCopy<'_> {
         if self.request.skip_references {
             skipped.extend(self.source_definition.reference_names()?);
         }
+
         let mut excused = self.rejected_keys(facts)?;
         if facts.compare_stage_result().is_ok_and(|it| it.vanished > 0) {
             self.target.add_missing_keys_to(&mut excused).await?;
         }
         let kept = self.target.kept_objects()?;
+
         let part = CopiedPart {
             source: &self.source,
             source_name: &self.request.collection,
@@ -429,6 +450,7 @@ impl CollectionCopy<'_> {
                 visitor: None,
             },
         };
+
         let mut saw_change = false;
         let comparison = async {
             let is_following = part.presence.is_some();
@@ -445,6 +467,7 @@ impl CollectionCopy<'_> {
         };
         let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
         let mut made = made.map_err(|error| error.within("source and target were not compared"))?;
+
         if let Some(missed) = missed {
             made.findings.extend(missed.take_finding()?);
         }

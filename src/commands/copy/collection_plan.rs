@@ -172,6 +172,7 @@ impl CollectionPlan {
                 .with_nothing_written()
                 .with_hint("activate it, or pass --activate-tenants"));
         }
+
         let wanted = match earlier.definition {
             // A resumed job keeps its recorded schema, because the source may have changed since the target was
             // created.
@@ -182,6 +183,7 @@ impl CollectionPlan {
             },
             None => derive_wanted_schema(request, &ends.found.definition, &renames)?,
         };
+
         let there = session
             .server_handle(&ends.target)
             .collection(&request.name)
@@ -191,6 +193,7 @@ impl CollectionPlan {
         if is_standby {
             record::require_recorded_standby(session, request, [&ends.source, &ends.target])?;
         }
+
         let mut target = TargetPlan {
             absent_columns: AbsentColumns::default(),
             client: ends.target.clone(),
@@ -208,6 +211,7 @@ impl CollectionPlan {
             wanted,
             current_collection: there,
         };
+
         if !is_standby {
             target.filled = request.tenants_in_target(&seen.chosen);
             target.cautions.extend(
@@ -403,6 +407,7 @@ impl CollectionPlan {
         self.warn_if_aliasing_partial_copy(session);
         identity::warn_of_unfinished_writers(session, source, &request.collection).await?;
         self.check_multi_tenancy_matches()?;
+
         for (client, name) in [(source, &request.collection), (target, &request.name)] {
             session
                 .server_handle(client)
@@ -427,6 +432,7 @@ impl CollectionPlan {
         self.target
             .check_server_and_permissions(session, tenants, true, follows)
             .await?;
+
         self.refuse_references_to_skipped_tenants(group)?;
         if request.sync.is_some() && !self.is_standby {
             record::warn_if_source_was_standby(session, request, [source, target])?;
@@ -434,6 +440,7 @@ impl CollectionPlan {
         if request.merge || request.adopts {
             self.refuse_source_as_target(session, group).await?;
         }
+
         if follows || !earlier.is_some_and(Earlier::will_be_resumed) {
             let active = self.seen.counts.iter().map(|(tenant, _)| tenant.clone());
             let keys = self
@@ -450,6 +457,7 @@ impl CollectionPlan {
             ))
             .await?;
         }
+
         if earlier.is_none() {
             self.refuse_already_switched_alias()?;
             refuse_unconfirmed_vectorization(self.describe_unconfirmed_vector_cost()?)?;

@@ -48,9 +48,11 @@ impl CollectionPlan {
         if self.is_standby || reshape.patch.is_none() && reshape.schema.is_none() {
             return Ok(());
         }
+
         reshape.check_references_stay_references(source, target)?;
         let conversion = request.object_conversion(source, target)?;
         self.check_vectors_have_counterparts(conversion.as_deref())?;
+
         let mut selected = source.properties()?;
         selected.retain(|it| {
             self.selection.has_property(&it.name) && !(request.skip_references && it.is_reference())
@@ -78,6 +80,7 @@ impl CollectionPlan {
                 ))
                 .await?;
         }
+
         let is_read = self.seen.to_activate.is_empty();
         if !look.omitted.is_empty() && (look.with_omitted.is_some() || !is_read) {
             let who = look.with_omitted.map_or(
@@ -94,6 +97,7 @@ impl CollectionPlan {
                 hint.as_deref().unwrap_or("add them to the schema"),
             ));
         }
+
         let words = |it: &Misfits| {
             format!(
                 "{}, such as {}: {}",
@@ -109,6 +113,7 @@ impl CollectionPlan {
                 HINT_FOR_TYPES,
             ));
         }
+
         let mut cautions = reshape.object_conversion_cautions(source, conversion.as_deref())?;
         if session.is_dry_run && !misfits.is_empty() {
             let text = format!("objects will be rejected: {misfits}");

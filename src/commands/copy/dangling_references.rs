@@ -34,6 +34,7 @@ impl CollectionCopy<'_> {
         if rejected.is_empty() || self.request.moved_source_tenant().is_some() {
             return Ok(found);
         }
+
         self.seen
             .presence
             .refresh_deactivations_and_deletions()
@@ -43,10 +44,12 @@ impl CollectionCopy<'_> {
             !self.seen.presence.is_deleted_or_unreadable(&key.tenant)
                 && !deleted.contains(&key.tenant)
         });
+
         let comparison = self.build_comparison(&self.read_both_schemas().await?, &[])?;
         let runs = Vec::from_iter(rejected.chunk_by(|one, two| one.tenant == two.tenant));
         for keys in runs {
             self.session.stop.check()?;
+
             let tenant = [keys[0].tenant.clone()];
             let mut inactive = Vec::new();
             let names = [tenant[0].to_string()];
@@ -66,6 +69,7 @@ impl CollectionCopy<'_> {
                     inactive.push(&other.request.collection);
                 }
             }
+
             // If both ends are on one server, the source refers to the same collections outside of the job as the
             // target. So this activates the tenant for both.
             let _in_use = target
@@ -79,6 +83,7 @@ impl CollectionCopy<'_> {
                     )
                     .await?,
             );
+
             for name in inactive {
                 undo_tenant_activations(&target.folder, &self.source, name, &names).await?;
             }

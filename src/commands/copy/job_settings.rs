@@ -39,6 +39,7 @@ const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
 /// Builds the identity of a copy: the options that a later attempt must match to resume the job.
 pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity> {
     let request = first_entry_or_error(requests)?;
+
     // Every option is named, so that a new one does not compile until it is decided here.
     let CopyOptions {
         tenants,
@@ -68,12 +69,14 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
         adopts: _,
         is_matched: _,
     } = request;
+
     let sources: Vec<String> = requests
         .iter()
         .map(|it| it.collection.to_string())
         .collect();
     let targets: Vec<&str> = requests.iter().map(|it| it.name.as_str()).collect();
     let plain = Identity::of(JobKind::Copy, &sources.join(", "), &targets.join(", "));
+
     let mut settings: Vec<(String, String)> = inactive.to_identity_setting().into_iter().collect();
     let is_reshaped = requests.iter().any(|it| !it.reshape.is_empty());
     // Each collection may get a different part of the schema patch, so each has its own hash.
@@ -82,6 +85,7 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
     let hash = is_reshaped.then(|| hashes.join(" "));
     let hash = hash.or_else(|| reshape_hash.clone());
     settings.extend(hash.map(|hash| (SCHEMA.to_owned(), hash)));
+
     if *skip_references {
         settings.push((REFERENCES.to_owned(), "no".to_owned()));
     }
@@ -94,6 +98,7 @@ pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity>
     if sync.is_some() {
         settings.push((SYNC.to_owned(), "yes".to_owned()));
     }
+
     Ok(subset.add_to_job_identity(Identity {
         collections: if sources.len() > 1 {
             sources

@@ -182,6 +182,7 @@ impl CollectionCopy<'_> {
             self.is_live_migration()?,
             &mut notes,
         ));
+
         notes.extend(
             self.request
                 .subset
@@ -192,6 +193,7 @@ impl CollectionCopy<'_> {
             verdict = verdict.max(Verdict::Incomplete);
         }
         notes.extend(left_out);
+
         if !self.seen.skipped.is_empty() {
             notes.push(format!(
                 "left out: {}",
@@ -205,6 +207,7 @@ impl CollectionCopy<'_> {
         }
         notes.extend(self.target.ttl_and_skipped_reference_notes()?);
         notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).describe_for_report());
+
         verdict = verdict.max(self.verdict_on_live_migration(job, facts, &mut notes)?);
         verdict = verdict.max(self.replica_and_index_verdict(&mut notes)?);
         verdict = verdict.max(
@@ -212,6 +215,7 @@ impl CollectionCopy<'_> {
                 .shared
                 .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, &mut notes)?,
         );
+
         notes.extend(self.target.respelling_advice(facts)?);
         let verified = facts.shared.verification.as_ref().map(|it| it.verdict);
         if verified == Some(Verdict::Different) && self.target.rules.may_keep_existing() {
@@ -220,6 +224,7 @@ impl CollectionCopy<'_> {
         if facts.is_alias_switched() == Some(true) {
             notes.extend(self.target.recorded_new_alias_warning()?);
         }
+
         Ok(Summary {
             verdict,
             tally,
@@ -274,6 +279,7 @@ impl CollectionCopy<'_> {
                 grouped(done.passes.iter().map(|pass| pass.deleted).sum())
             ));
         }
+
         let stays = folder.obligations()?.iter().any(Obligation::may_stay);
         let reason = drain::possible_write_loss_reason(folder)?;
         let is_switched = facts.is_alias_switched() == Some(true);
@@ -287,6 +293,7 @@ impl CollectionCopy<'_> {
                 notes.push(format!("writes that name `{name}` instead of the alias had to wait {time} longer (--drain)"));
             }
         }
+
         if let Some(time) = left_blocked::total_blocked_time(folder)? {
             let name = &self.request.collection;
             let time = humantime::format_duration(time);
@@ -301,12 +308,14 @@ impl CollectionCopy<'_> {
                 printed::jobs_cancel(&folder.id())
             ));
         }
+
         let uncompared = UNCOMPARED.of_member(self.number).of(&folder.state()?)?;
         if let Some(names) = uncompared.filter(|it| !it.is_empty()) {
             notes.push(format!(
                 "tenants that could not be compared with the source: {names}"
             ));
         }
+
         if facts.is_alias_switched() == Some(false) {
             let changes = facts.compare_stage_result()?;
             let remedy = match changes.removed + changes.deleted_tenants {
@@ -330,12 +339,14 @@ impl CollectionCopy<'_> {
             ));
             return Ok(Verdict::Incomplete);
         }
+
         if let Some(why) = doubt {
             notes.push(format!(
                 "the last writes may be only in the source (`elysiactl col diff` finds them): {why}"
             ));
             return Ok(Verdict::Incomplete);
         }
+
         let is_late = CATCH_UP.is_in(&folder.state()?) && facts.catch_up_result().is_none()
             || recorded_write_block_settings(&folder.state()?)?.is_some()
                 && facts.cut_over_result().is_none()
@@ -447,6 +458,7 @@ fn verdict_on_differences(changes: &Changes, is_move: bool, notes: &mut Vec<Stri
             "deleted from the source in the meantime, perhaps before all objects and references were copied",
         ),
     ];
+
     let lacks_objects =
         changes.differing_object_count() + changes.uncounted > 0 || changes.has_unread_tenants;
     let mut verdict = Verdict::Complete;
@@ -456,6 +468,7 @@ fn verdict_on_differences(changes: &Changes, is_move: bool, notes: &mut Vec<Stri
             verdict = Verdict::Incomplete;
         }
     }
+
     if changes.lost > 0 {
         notes.push(format!(
             "missing in the target: {} that existed before the copy",

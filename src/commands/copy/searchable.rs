@@ -93,6 +93,7 @@ impl CopiedObjects<'_> {
         let now = self.member.read_both_schemas().await?;
         let mut results = Vec::new();
         let copier = Copier::new(member, &now, member.build_comparison(&now, &[])?)?;
+
         let active = member
             .compare_and_activate_tenants(self.facts, &self.facts.followed_tenant_changes())
             .await?
@@ -100,6 +101,7 @@ impl CopiedObjects<'_> {
         let mut readable = keys.to_vec();
         let in_source = |key: &Key| member.request.tenant_in_source(&key.tenant).clone();
         readable.retain(|key| active.binary_search(&in_source(key)).is_ok());
+
         let sent = SentObjects::open(&member.target.folder, member.number, &copier.comparison)?;
         let intend = |page: Page| {
             sent.as_ref()
@@ -110,6 +112,7 @@ impl CopiedObjects<'_> {
             let page = intend(copier.comparison.source.read_objects(some).await?)?;
             results.push(Box::pin(copier.write_page(member, page)).await?);
         }
+
         let tenants = BTreeSet::from_iter(keys.iter().map(in_source));
         let inactive = Vec::from_iter(&tenants & &member.seen.to_activate);
         if !inactive.is_empty() {
@@ -129,6 +132,7 @@ impl CopiedObjects<'_> {
                 results.push(Box::pin(copier.write_page(member, intend(wanted.of(page)?)?)).await?);
             }
         }
+
         Ok(results
             .into_iter()
             .flat_map(|it| [it.refused, it.unlinked])

@@ -75,6 +75,7 @@ impl<'a> CollectionCopy<'a> {
             &self.source_definition,
             &facts.result_of_create_stage()?.definition,
         )?;
+
         let left = path.exists().then(|| Versions::open(&path).map(Arc::new));
         let left = left.transpose()?;
         let on_read = match &left {
@@ -91,6 +92,7 @@ impl<'a> CollectionCopy<'a> {
             OnRead::Nothing => Fields::Properties,
             _ => self.seen.fields,
         };
+
         Ok(SecondPassMember {
             overwrites: left.is_some() && rules.may_overwrite_existing(),
             source: PassSource {

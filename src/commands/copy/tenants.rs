@@ -163,6 +163,7 @@ impl CollectionCopy<'_> {
         if let Some(tenant) = self.request.moved_source_tenant() {
             return self.fetch_moved_tenant_state(tenant).await;
         }
+
         let created = facts.full_create_stage_result()?;
         // Each copied tenant, with whether it was active when it was copied.
         let mut copied: BTreeMap<&str, bool> = BTreeMap::new();
@@ -172,6 +173,7 @@ impl CollectionCopy<'_> {
             }
         }
         copied.extend(followed.created.iter().map(|name| (name.as_str(), true)));
+
         let mut found = SourceTenants::default();
         let is_inactive = self.rule_for_inactive_tenants()?;
         for tenant in self
@@ -194,6 +196,7 @@ impl CollectionCopy<'_> {
                 (None, _) => found.new.push(tenant),
             }
         }
+
         // Ask for the unlisted tenants by name, because the list leaves out those that the API key may not see.
         let unlisted = Vec::from_iter(copied.into_keys().map(Tenant::named));
         let deleted =
@@ -205,6 +208,7 @@ impl CollectionCopy<'_> {
             ));
         }
         found.deleted = deleted.iter().map(Tenant::to_string).collect();
+
         found.active.sort();
         found.inactive.sort();
         Ok(found)

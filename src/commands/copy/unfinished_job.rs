@@ -70,10 +70,12 @@ impl CopyOperation<'_> {
         let (folder, state) = earlier.folder_and_state();
         let client = &ends.source;
         let name = &request.collection;
+
         if !is_continued {
             blocked_writes::mark_blocks_as_temporary(folder)?;
         }
         left_blocked::lift_leftover_write_block(session, folder, client).await?;
+
         let policy = session.context().policy;
         let marks = IdentityMarks::read_for_copy_source(folder, name)?;
         let same = match request.inactive {
@@ -84,6 +86,7 @@ impl CopyOperation<'_> {
             _ => identify_collection(&policy, client, name, &marks).await?,
         };
         let at_source = state_with_source_as_target(state)?;
+
         if is_continued {
             let has_committed = match &same {
                 IsSameCollection::Unknown(_) => {
@@ -107,6 +110,7 @@ impl CopyOperation<'_> {
                 Resumption::PlanAgain => {}
             }
         }
+
         if moved_flag_vouches(session, &at_source, client, &same)
             || obligations::identity_allows_undoing_changes(
                 session, folder, &at_source, client, name, &same,

@@ -64,6 +64,7 @@ async fn find_collections_to_omit(
 ) -> Result<Vec<LeftOut>> {
     let source = source.new_client(Role::Source)?;
     let target = target.new_client(Role::Target)?;
+
     let mut left_out = Vec::new();
     let mut unloaded = Vec::new();
     let mut collections = Vec::new();
@@ -81,6 +82,7 @@ async fn find_collections_to_omit(
                 found = error.map(|it| describe_left_out_collection(request, &it));
             }
         }
+
         match found {
             Some(part) => {
                 left_out.push(part);
@@ -99,6 +101,7 @@ async fn find_collections_to_omit(
         }
         collections.push((&request.collection, targets));
     }
+
     for it in ReferenceGraph::among(&collections).dependents(&unloaded) {
         let name = &all[it.collection].collection;
         let cause = &all[it.cause].collection;

@@ -101,6 +101,7 @@ impl Copy<'_> {
         ) {
             erased(self.repeat_outdated_catch_up(&mut group)).await?;
         }
+
         match stage {
             Stage::Create => create_or_check_target_collections(group).await?,
             Stage::CheckStandbys => sync::check_standbys_syncable(&group).await?,

@@ -163,12 +163,14 @@ impl<'a> PartitionedJobShares<'a> {
         if JOINED.is_in(&before) {
             return Ok(());
         }
+
         let opened = folder.open_store()?;
         let names = restore_target_collections(&before)?;
         let mut store = opened.store;
         let mut job = opened.job;
         let mut after = before.clone();
         let mut witnesses = vec![Vec::new(); names.len()];
+
         for index in 0..self.count {
             session.stop.check()?;
             let share = self
@@ -183,12 +185,14 @@ impl<'a> PartitionedJobShares<'a> {
             {
                 return Err(self.missing_share_error(index));
             }
+
             if job.open_lanes().any(is_in_share) {
                 job = share.merge_into_whole_job(&folder, &mut *store, job)?;
             }
             after.merge_notes_from_share(&share.state, &before);
             after.retries += share.state.retries;
             after.repeats += share.state.repeats;
+
             for (name, all) in names.iter().zip(&mut witnesses) {
                 let text = share.read_collection_identity(
                     IdentityMarks::storage_key(&before.spec.identity, name).as_deref(),
@@ -197,9 +201,11 @@ impl<'a> PartitionedJobShares<'a> {
                 all.extend(marks.into_iter().flat_map(|it| it.witnesses).take(4));
             }
         }
+
         if let Some(lane) = job.open_lanes().next() {
             return Err(self.missing_share_error(lane.id % self.count));
         }
+
         for (name, all) in names
             .iter()
             .zip(witnesses)
@@ -210,6 +216,7 @@ impl<'a> PartitionedJobShares<'a> {
             marks.add_witnesses(all);
             marks.save(&folder)?;
         }
+
         SHARE.remove(&mut after);
         SHARE_DONE.remove(&mut after);
         RESUME_COUNT.remove(&mut after);
@@ -305,6 +312,7 @@ pub(crate) fn sum_up_share_progress(
                 continue;
             }
         };
+
         let mut tally = Tally::default();
         let mut retries = 0;
         let mut done = 0;
@@ -314,6 +322,7 @@ pub(crate) fn sum_up_share_progress(
             let Some(share) = shares.read_share_record(index)? else {
                 continue;
             };
+
             let own = share.state.tally;
             tally.accepted += own.accepted;
             tally.rejected += own.rejected;
@@ -329,6 +338,7 @@ pub(crate) fn sum_up_share_progress(
             };
             holder = share.active_holder().or(holder).or(lately);
         }
+
         let stage = format!("{done} of {} shares done, {running} running", shares.count);
         let progress = json!({
             "schema": 1, "stage": stage, "stopping": false,

@@ -24,6 +24,7 @@ impl Driver<'_> {
         if let Some(Fate::Replaced(Some(why))) = earlier.as_ref().map(|it| &it.fate) {
             self.session.warn(why);
         }
+
         let taken_over = operation
             .prepare_for_new_job(plan, earlier.as_ref())
             .await?;
@@ -31,6 +32,7 @@ impl Driver<'_> {
             .as_ref()
             .map(inheritance::read_inherited_files)
             .transpose()?;
+
         let discard = |earlier: Earlier| {
             for owed in earlier.folder.obligations()? {
                 if earlier.fate == Fate::Restarts || taken_over.contains(&owed) {
@@ -39,6 +41,7 @@ impl Driver<'_> {
             }
             operation.delete_earlier_job(unwrap_job_folder_arc(earlier.folder)?, &earlier.state)
         };
+
         // What the new job inherits must be recorded in one of the two jobs at all times, so a job with such records is
         // deleted only after the new one exists. Any other job is deleted first, because its files may fill the disk.
         let writes = ExactKind::of(operation.unfinished_job_lookup_key()).writes_objects();
@@ -54,6 +57,7 @@ impl Driver<'_> {
         {
             discard(earlier)?;
         }
+
         let new = NewJob {
             taken_over: &taken_over,
             replaced: earlier.as_ref().map(|it| it.state.job.to_string()),

@@ -123,6 +123,7 @@ pub(super) fn entry_from_archive(archive: &Archive) -> Entry {
         .tags
         .iter()
         .any(|it| it.starts_with(HALF_FILLED_TAG));
+
     Entry {
         // Only tests write archives without a job.
         id: match options.job.as_str() {

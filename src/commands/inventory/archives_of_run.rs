@@ -118,6 +118,7 @@ impl<'a> Chooser<'a> {
             .rev()
             .filter(fits)
             .partition(|run| run.end.is_some());
+
         let all = self.choices.iter().flat_map(|it| it.collections.values());
         let gone = all.filter(|it| it.absence.is_some() || it.has_lost_alias);
         let gone = BTreeSet::from_iter(gone.map(|it| it.collection));
@@ -135,6 +136,7 @@ impl<'a> Chooser<'a> {
         if let Some(other) = last.iter().find(|it| it.cluster != newest.cluster) {
             return Err(several_clusters_error(&newest.cluster, &other.cluster));
         }
+
         let has_most = |run: &&&RunRecord| {
             last.iter()
                 .all(|other| run.covers_collections_of_other_run(other, is_wanted))
@@ -143,6 +145,7 @@ impl<'a> Chooser<'a> {
         let chosen = chosen.or_else(|| last.iter().find(|it| it.selector.all));
         let chosen =
             *chosen.ok_or_else(|| several_selections_error(&last, &self.selector.names))?;
+
         if newest.id != chosen.id {
             self.emit_note(&format!(
                 "the later {} has only `{}`",
@@ -194,6 +197,7 @@ impl<'a> Chooser<'a> {
                 printed::backups_ls().with([Flag::Runs])
             )));
         }
+
         let archives = ArchivesBySeal::from_listing(&self.stock.listing);
         let mut paths = Paths::new();
         let mut gaps = Vec::new();
@@ -220,12 +224,14 @@ impl<'a> Chooser<'a> {
             };
             paths.insert(member.name.clone(), path);
         }
+
         if !gaps.is_empty() {
             return Err(self.missing_archives_error(run, &gaps, !paths.is_empty()));
         }
         if paths.is_empty() {
             return Err(nothing_selected_error());
         }
+
         let count = counted(paths.len() as u64, "collection");
         self.emit_note(&format!(
             "{} is used: {count} of {}",
@@ -283,6 +289,7 @@ impl<'a> Chooser<'a> {
         // The nearest archive may be later than the time that was asked for.
         let choice = catalog::choose_archives_to_restore(&self.stock.holdings, &run.cluster);
         let mut can_be_filled = has_others;
+
         for (member, remains) in gaps {
             let name = &member.name;
             let code = member.exit_code.filter(|code| *code != 0);
@@ -309,6 +316,7 @@ impl<'a> Chooser<'a> {
                 }
             }
         }
+
         let kind = if gaps.iter().any(|(_, remains)| remains.is_damaged()) {
             Kind::Difference
         } else {

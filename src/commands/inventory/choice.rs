@@ -49,6 +49,7 @@ pub(crate) fn choose_archives(
         WantedState::Everything(time) => time,
         WantedState::Latest | WantedState::Run(_) => None,
     };
+
     let mut stock = DestinationContents::read(session, from)?;
     stock.listing.warn_of_unusable_archives(session);
     for (name, error) in &stock.listing.unreadable {
@@ -59,6 +60,7 @@ pub(crate) fn choose_archives(
     stock
         .listing
         .check_cluster_has_archives(wanted.scope.cluster.as_deref())?;
+
     stock.load_aliases_and_references(until, |entry| {
         let mut names = entry
             .alias_used_for_backup()
@@ -71,6 +73,7 @@ pub(crate) fn choose_archives(
     let server = wanted.scope.cluster.as_deref().or(own);
     let then = until.map(|time| stock.holdings.snapshot_at_earlier_time(time));
     let holdings = then.as_ref().unwrap_or(&stock.holdings);
+
     let chooser = Chooser {
         session,
         stock: &stock,
@@ -87,6 +90,7 @@ pub(crate) fn choose_archives(
     };
     chooser.warn_of_unmatched_excludes();
     chooser.warn_of_narrowly_excluded_backup();
+
     let mut chosen = ChosenArchives::default();
     let paths = match &wanted.point {
         WantedState::Everything(_) => chooser.choose_archives_of_server(&mut chosen),
@@ -103,6 +107,7 @@ pub(crate) fn choose_archives(
     if let Some(unused) = unused.find(|it| !chosen.paths.contains(&it.path)) {
         return Err(unused.collection_not_selected_error());
     }
+
     let files = BTreeSet::from_iter(
         chosen
             .paths
@@ -117,6 +122,7 @@ pub(crate) fn choose_archives(
     chosen.outdated = outdated_archives(&stock.holdings, &chosen.paths);
     let is_everything = matches!(wanted.point, WantedState::Everything(_));
     chooser.report_on_chosen_archives(&mut chosen, is_everything);
+
     if !matches!(
         wanted.point,
         WantedState::Latest | WantedState::Everything(None)
@@ -205,6 +211,7 @@ impl Chooser<'_> {
                 }
             }
         }
+
         if let Some(error) = self.no_archive_before_time_error()
             && names.is_empty()
         {
@@ -219,6 +226,7 @@ impl Chooser<'_> {
                 nothing_selected_error()
             });
         }
+
         if let Some(until) = self.until {
             self.emit_note(&format!(
                 "the last archive of each collection from before {until} is used"
@@ -236,6 +244,7 @@ impl Chooser<'_> {
             };
             paths.insert(name.to_owned(), path);
         }
+
         for chosen in unsaved
             .iter()
             .filter(|it| !paths.contains_key(it.collection))

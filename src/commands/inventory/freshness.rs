@@ -92,6 +92,7 @@ pub(crate) fn check_freshness_of_collections(
         let error = no_archives_error(&*stock.storage);
         return Err(stock.listing.hint_at_unlisted(&*stock.storage, error));
     }
+
     let selector = Selector {
         names: scope.collections.clone(),
         all: scope.collections.is_empty(),
@@ -109,6 +110,7 @@ pub(crate) fn check_freshness_of_collections(
             .iter()
             .map(|it| catalog::choose_archives_to_restore(holdings, it)),
     );
+
     // A collection that was never backed up has no fresh archive.
     let as_stale = |error: Error| match error.kind() {
         Kind::NotFound => error.with_kind(Kind::Difference),
@@ -135,6 +137,7 @@ pub(crate) fn check_freshness_of_collections(
                 session.warn(&format!("`{name}` was not on the server during {run}"));
             }
         }
+
         for it in judge_collection_freshness(session, &stock, choice, &selected, max_age, now)? {
             let Freshness {
                 collection,
@@ -144,16 +147,19 @@ pub(crate) fn check_freshness_of_collections(
             all.insert((collection.clone(), cluster.clone()), it);
         }
     }
+
     // Archives of earlier versions do not name their cluster: any newer one is about the same collection.
     let named = all.keys().filter(|(_, cluster)| !cluster.is_empty());
     let named = BTreeSet::from_iter(named.map(|(collection, _)| collection.clone()));
     all.retain(|(collection, cluster), _| !cluster.is_empty() || !named.contains(collection));
+
     for group in GroupHistory::for_all_groups(&stock.listing, &*stock.storage, now) {
         if group.any_archive_satisfies(|it| files.contains(&it.file)) {
             group.warn_of_shared_cluster_name(session);
         }
     }
     warn_of_unaccepted_losses(session, &stock, &files);
+
     if all.is_empty() {
         return Err(
             Error::new(Kind::Difference, "no collection is left to check").with_hint(format!(
@@ -209,6 +215,7 @@ pub(super) fn judge_collection_freshness(
     let runs = &stock.holdings.runs;
     let is_recent = |start| is_within_max_age(start, max_age, now);
     let over = ended_or_abandoned_runs(session, choice, is_recent);
+
     let mut damage = BTreeMap::new();
     for run in runs_not_superseded(over.iter().rev().map(|at| &runs[*at]), |_| true) {
         match run.check_attachments(&*stock.storage) {
@@ -218,6 +225,7 @@ pub(super) fn judge_collection_freshness(
             checked => checked?,
         }
     }
+
     // A collection that only an old run has saved is not expected, because its archives may have been retired.
     let is_expected = |(name, chosen): &&(&str, &CollectionChoice<'_>)| {
         chosen.expected_by.map(|at| &runs[at]).is_none_or(|run| {
@@ -227,6 +235,7 @@ pub(super) fn judge_collection_freshness(
                     .is_some_and(|it| it.archive.is_none())
         })
     };
+
     let judge = |(name, chosen): &(&str, &CollectionChoice<'_>)| {
         let archives = choice.archives_by_name_or_alias(name);
         let entries = || {
@@ -244,6 +253,7 @@ pub(super) fn judge_collection_freshness(
         let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
         let names_server =
             !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
+
         CheckedCollection {
             archived: entries().map(|it| it.collection.clone()).collect(),
             missed_by: missed.map(|at| runs[*at].id.clone()),

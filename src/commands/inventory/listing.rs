@@ -109,6 +109,7 @@ impl Listing {
             known: known.iter().map(|it| (it.file.as_str(), it)).collect(),
             deleted: BTreeSet::from_iter(catalog::leftovers(names.keys().map(String::as_str))),
         };
+
         let mut listing = Listing::default();
         for (name, outcome) in reader.read_all(&shown) {
             match outcome {
@@ -132,6 +133,7 @@ impl Listing {
                 },
             }
         }
+
         listing
             .archives
             .sort_by_cached_key(|Archived { entry, .. }| {
@@ -142,6 +144,7 @@ impl Listing {
                 };
                 (entry.collection.clone(), entry.timestamp, as_full)
             });
+
         listing.names = names;
         listing.set_aside_differentials_of_unread_bases();
         listing.mark_differentials_without_base();
@@ -347,6 +350,7 @@ impl ArchiveReader<'_> {
         };
         let (older, first): (Vec<(&str, u64)>, Vec<_>) =
             shown.iter().partition(|(name, _)| is_older(name));
+
         let read_together = |some: &[(&'n str, u64)], stays_open: bool| {
             let read = |(name, length): (&'n str, u64)| {
                 (
@@ -361,6 +365,7 @@ impl ArchiveReader<'_> {
             )
         };
         let mut all = BTreeMap::from_iter(read_together(&first, !self.storage.can_rename()));
+
         let oldest = BTreeMap::from_iter(stamps.iter().rev().copied());
         let is_oldest = |name| {
             split(name).is_some_and(|(collection, stamp)| oldest.get(collection) == Some(&stamp))
@@ -378,6 +383,7 @@ impl ArchiveReader<'_> {
                     with_many_parts.extend(origin.parts.are_many.then_some(collection));
                 }
             }
+
             // A summary file saves the table of contents, but the parts are still listed.
             let is_costly = |name| {
                 let costly = if self.has_summary_file(name) {
@@ -389,6 +395,7 @@ impl ArchiveReader<'_> {
             };
             let (costly, cheap): (Vec<(&str, u64)>, Vec<_>) =
                 round.iter().partition(|(name, _)| is_costly(name));
+
             all.extend(read_together(&cheap, false));
             for one in costly.chunks(1) {
                 all.extend(read_together(one, false));

@@ -131,6 +131,7 @@ pub(crate) fn warn_of_earlier_unaccepted_losses(
         let name = path.file_name().and_then(|it| it.to_str());
         folders.entry(parent_folder(path)).or_default().extend(name);
     }
+
     for (folder, files) in folders {
         let collections = BTreeSet::from_iter(
             files
@@ -141,6 +142,7 @@ pub(crate) fn warn_of_earlier_unaccepted_losses(
             split_collection_from_archive_name(name)
                 .is_some_and(|(collection, _)| collections.contains(collection))
         };
+
         // A warning is not worth a long wait.
         let Ok(storage) = storage::open(folder, &session.with_short_retries().context().policy)
         else {
@@ -161,6 +163,7 @@ pub(crate) fn warn_of_earlier_unaccepted_losses(
         else {
             continue;
         };
+
         for place in 0..holdings.archives.len() {
             if files.contains(holdings.entry_of_archive(place).file.as_str()) {
                 warn_of_unaccepted_losses(session, &*storage, &holdings, place);
@@ -241,6 +244,7 @@ pub(crate) fn accept_losses(
     if session.is_dry_run {
         return Ok(files);
     }
+
     stock.listing.relabel_alias_backups(&[]);
     let DestinationContents {
         storage,
@@ -250,6 +254,7 @@ pub(crate) fn accept_losses(
     let now = Timestamp::now();
     let groups = GroupHistory::for_all_groups(listing, &**storage, now);
     let choices = catalog::choose_archives_for_each_server(holdings);
+
     for file in &files {
         let named = catalog::find_archive_named_by_user(holdings, file)?;
         let mut places = holdings.losses.archives_to_mark_accepted(named);
@@ -260,10 +265,12 @@ pub(crate) fn accept_losses(
                 .iter()
                 .flat_map(|it| it.archives_of_collections_deleted_together(named)),
         );
+
         let mut all = choices.iter().flat_map(|it| it.collections.values());
         if all.any(|it| it.newest == Some(named) && it.absence.is_none()) {
             session.warn(&format!("no backup has followed `{file}`; if the next one shows a loss, that counts as accepted, and this archive may be deleted"));
         }
+
         let mut others = BTreeSet::from_iter(
             places
                 .into_iter()
@@ -274,6 +281,7 @@ pub(crate) fn accept_losses(
             .flat_map(|it| it.source_history_ending_at(file));
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
+
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.
         for file in others.into_iter().chain([file]) {
             storage.put(&ACCEPTED.name(file), format!("{now}\n").as_bytes())?;

@@ -28,6 +28,7 @@ pub(crate) fn rekey(
     listing.warn_of_unusable_archives(session);
     listing.check_has_archives(&*storage)?;
     listing.retain_archives_in_scope(scope)?;
+
     let add = |file: &str| {
         session.stop.check()?;
         let gone = || Error::new(Kind::NotFound, "the archive was deleted meanwhile");
@@ -40,6 +41,7 @@ pub(crate) fn rekey(
                 checked => return checked.map(|()| false),
             }
         }
+
         let key = envelope.unlock_private_key()?.ok_or_else(gone)?;
         if !session.is_dry_run {
             let storage = record::storage_with_archive_permissions(&archive)?;
@@ -50,6 +52,7 @@ pub(crate) fn rekey(
         }
         Ok(true)
     };
+
     let mut rekeyed = Vec::new();
     for archived in &listing.archives {
         let file = &archived.entry.file;
@@ -62,6 +65,7 @@ pub(crate) fn rekey(
             ));
         }
     }
+
     if rekeyed.is_empty() {
         let message = format!("no archive in `{}` is encrypted", from.display());
         return Err(Error::new(Kind::NotFound, message).with_hint(

@@ -36,6 +36,7 @@ impl Chooser<'_> {
                 taken.insert(it.entry.collection.as_str(), place);
             }
         }
+
         let mut passed = Vec::new();
         for (&name, &place) in &taken {
             let entry = holdings.entry_of_archive(place);
@@ -48,6 +49,7 @@ impl Chooser<'_> {
             else {
                 continue;
             };
+
             passed.extend(
                 self.stock
                     .missing_newer_archive_warning(choice, chosen, place),
@@ -59,6 +61,7 @@ impl Chooser<'_> {
                 |it| taken.contains_key(it),
             ));
             warn_of_unaccepted_losses(self.session, &*self.stock.storage, holdings, place);
+
             let is_typed = self.replacements.iter().any(|it| it.path == path);
             if let Some(intact) = holdings.losses.last_archive_before_loss(place)
                 && holdings.point_size(place).at_most == 0
@@ -78,6 +81,7 @@ impl Chooser<'_> {
                     .superseded
                     .extend(broken.map(|why| (path.clone(), why)));
             }
+
             let mut moved = choice.aliases_moved_since_archive(place);
             let is_outdated = !is_typed && (is_everything || chosen.absence.is_some());
             moved.retain(|&(_, owner)| is_outdated || taken.contains_key(owner));
@@ -89,6 +93,7 @@ impl Chooser<'_> {
             let moved = moved.into_iter().map(|(alias, _)| alias.to_owned());
             result.moved_aliases.insert(path, moved.collect());
         }
+
         passed
             .iter()
             .take(MOST_NAMED)
@@ -99,6 +104,7 @@ impl Chooser<'_> {
                 "newer archives of {more} more collections are passed over"
             ));
         }
+
         self.warn_of_references_across_runs(&taken);
         if is_everything {
             self.warn_of_old_archives(&taken);
@@ -181,6 +187,7 @@ impl Chooser<'_> {
             let objects = self.holdings.point_size(*at);
             format!("`{}` ({objects})", chosen.collection)
         }));
+
         let is_latest = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
             let named = choice.collection_by_name_or_alias(chosen.collection);
             self.until.is_none() && named.and_then(|it| it.newest) == Some(*at)
@@ -208,6 +215,7 @@ impl Chooser<'_> {
             )
         };
         let restore = restore.with(self.flags_for_left_out.to_vec());
+
         let is_loss = |(chosen, at): &(&CollectionChoice<'_>, usize)| {
             matches!(chosen.absence, Some(Absence::Deleted { is_loss: true, .. }))
                 && !self.holdings.archives[*at].is_accepted
@@ -217,6 +225,7 @@ impl Chooser<'_> {
         } else {
             ""
         };
+
         let described = Vec::from_iter(described.iter().map(String::as_str));
         let them = if all.len() == 1 { "it" } else { "them" };
         (!all.is_empty()).then(|| {

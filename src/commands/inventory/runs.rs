@@ -227,6 +227,7 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
     let Some(newest) = runs.last().map(|run| run.started) else {
         return Ok(());
     };
+
     let names = storage.list("")?;
     let mut names: BTreeSet<&str> = names.iter().map(|(name, _)| name.as_str()).collect();
     for deleted in catalog::leftovers(names.iter().copied()) {
@@ -244,6 +245,7 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
         runs,
         Timestamp::now(),
     );
+
     let runs = &holdings.runs;
     let mut witnesses = BTreeSet::new();
     for choice in catalog::choose_archives_for_each_server(&holdings) {
@@ -253,6 +255,7 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
             }
         }
     }
+
     let current = runs_not_superseded(runs.iter().rev().filter(|run| !run.is_partial), |_| true);
     let is_needed = |run: &RunRecord| {
         if witnesses.contains(&run.id) {
@@ -264,6 +267,7 @@ pub(super) fn prune_run_records(session: &Session, storage: &dyn Storage) -> Res
         current.iter().any(|it| it.id == run.id)
             || newest.duration_since(run.started) < FAILURES_KEPT
     };
+
     let forgotten = runs.iter().filter(|run| !is_needed(run)).chain(&fruitless);
     let ids: Vec<&str> = forgotten.map(|run| run.id.as_str()).collect();
     if ids.is_empty() {

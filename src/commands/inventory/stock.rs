@@ -117,6 +117,7 @@ impl DestinationContents {
                 let chosen = choice.collections.values().filter_map(|it| it.archive);
                 files.extend(chosen.map(|at| &choice.holdings.entry_of_archive(at).file));
             }
+
             let holdings = &self.holdings;
             let mut places = Vec::from_iter(0..holdings.archives.len());
             places.retain(|at| {
@@ -130,6 +131,7 @@ impl DestinationContents {
             if places.is_empty() {
                 break;
             }
+
             let look = |at: usize| {
                 let archive =
                     Archive::open_in(self.storage.clone(), &holdings.entry_of_archive(at).file);

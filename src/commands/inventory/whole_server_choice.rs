@@ -31,11 +31,13 @@ impl<'a> Chooser<'a> {
                 nothing_selected_error()
             });
         }
+
         let mut paths = Paths::new();
         let mut deleted = Vec::new();
         let mut replaced = Vec::new();
         // The archives of the collections that an error has named with the others of their loss.
         let mut told = BTreeSet::new();
+
         for chosen in selected {
             let name = chosen.collection;
             let obstacle = choice.obstacle_to_restore(chosen);
@@ -79,6 +81,7 @@ impl<'a> Chooser<'a> {
                 ));
             }
         }
+
         for (left_out, why) in [
             (deleted, "deleted before a later backup"),
             (replaced, "no longer behind the name by which it was saved"),
@@ -94,6 +97,7 @@ impl<'a> Chooser<'a> {
             let message = "no collection is left to restore";
             return Err(Error::new(Kind::NotFound, message).with_kept("nothing was changed"));
         }
+
         let count = counted(paths.len() as u64, "collection");
         let server = Some(choice.server).filter(|it| !it.is_empty());
         let server = server.map(|it| format!(" of {it}")).unwrap_or_default();
@@ -225,6 +229,7 @@ impl<'a> Chooser<'a> {
                 "; a later backup has not found it, so if it was deleted on purpose,",
             );
         }
+
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
                 self.shrunk_collection_error(choice, intact, chosen, &otherwise)
@@ -257,6 +262,7 @@ impl<'a> Chooser<'a> {
                 }
             }
         };
+
         error.with_kept("the archives are unchanged")
     }
 

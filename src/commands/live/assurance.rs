@@ -198,6 +198,7 @@ impl<'a> ReadCompletenessCheck<'a> {
         let Some(before) = self.before.as_ref().or(is_blocked.then_some(&after)) else {
             return Ok(CountComparison::Moved);
         };
+
         let listed = |tenant: &Tenant| evidence.listed.get(tenant).copied().unwrap_or(0);
         let counts = self.tenants.iter().zip(before.iter().zip(&after));
         let still = counts.filter(|(_, (before, after))| before == after);
@@ -212,6 +213,7 @@ impl<'a> ReadCompletenessCheck<'a> {
             // Among many tenants with writers, some have as many insertions as deletions during every read.
             differing.retain(|(tenant, _)| suspects.contains(tenant));
         }
+
         let Some((tenant, count)) = differing.first() else {
             return Ok(if has_moved {
                 CountComparison::Moved

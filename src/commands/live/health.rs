@@ -28,6 +28,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
     let began = Instant::now();
     let client = Client::new(connection, Role::Source)?;
     let version = lookup::connect_and_check_version(session, &client).await?;
+
     let left = match session.policy.wait_for_server {
         Some(_) => TOTAL_TIME_LIMIT,
         None => TOTAL_TIME_LIMIT
@@ -48,10 +49,12 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
     );
     let is_ready = is_ready?;
     let nodes = nodes?;
+
     let mut plan = Plan::new("health");
     plan.field("server", client.address())
         .field("version", version)
         .flag("ready", is_ready);
+
     let words = match (client.transport(), client.require_grpc_address().and(grpc)) {
         (Transport::Rest, _) => "not used".to_owned(),
         (_, Ok(())) => "yes".to_owned(),
@@ -62,12 +65,14 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         (Transport::Auto, Err(error)) => format!("no: {error}"),
     };
     plan.typed("grpc", words, client.reaches_grpc());
+
     let mut members = Map::new();
     for (node, status) in nodes {
         plan.words(format!("node {node}"), &status);
         members.insert(node, Value::from(status));
     }
     plan.member("nodes", members);
+
     let words = match &shards {
         Ok(all) if all.is_empty() => None,
         Ok(all) => {
@@ -85,6 +90,7 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         plan.words("read-only", words);
     }
     plan.member("read_only_shards", json!(shards.ok()));
+
     if is_ready {
         Ok(plan)
     } else {

@@ -294,12 +294,14 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     ) -> Result<()> {
         let target = member.target();
         let group = &self.members[..];
+
         if facts.is_alias_switched().is_none() {
             self.announce_restarting_check(stage, target)?;
         }
         if matches!(stage, Stage::Count | Stage::Compare | Stage::Verify) {
             self.record_deleted_tenants(member, facts).await?;
         }
+
         match stage {
             // After a failure of another collection, this one may already have objects of the job.
             Stage::CheckConflicts if target.may_have_received_batches(job) => return Ok(()),
@@ -347,6 +349,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             | Stage::Switch
             | Stage::Sync => {}
         }
+
         member
             .run_stage_work_needing_source(stage, job, facts, group)
             .await?;

@@ -42,6 +42,7 @@ pub(super) async fn earlier_outcome_if_unchanged(
     {
         return Ok(None);
     }
+
     let mut verified = Vec::new();
     for planned in group {
         let is_in_use = planned.target.is_alias_already_switched() && stage::WANTED.is_in(state);
@@ -68,6 +69,7 @@ pub(super) async fn earlier_outcome_if_unchanged(
             note_uncompared_tenants(session, name, unread);
         }
     }
+
     if !session.is_dry_run {
         // The finished job may have been killed before it released its archives. A failure to release them is ignored,
         // because it only keeps them from a prune for a while.
@@ -79,6 +81,7 @@ pub(super) async fn earlier_outcome_if_unchanged(
             .chain(holders.iter().map(Path::new));
         let _ = read_marks::remove_read_marks(&state.spec.identity, archives);
     }
+
     let done = match group {
         [_] => "restored this archive",
         _ => "restored these archives",
@@ -210,6 +213,7 @@ pub(super) async fn verify_skipped_collection(
     }
     let name = &planned.target.name;
     let was_verified = stage::WANTED.is_in(state);
+
     let mut found = Comparison::default();
     let mut unread = 0;
     if planned.request.restores_objects(&planned.archive) {
@@ -235,6 +239,7 @@ pub(super) async fn verify_skipped_collection(
             .left_out
             .push("the tenants that came from older archives".to_owned());
     }
+
     let objects = counted(found.one.objects, "archived object");
     let mut note = format!("compared `{name}` with {objects}");
     if was_verified && !planned.stored.tenants().is_empty() {

@@ -69,12 +69,14 @@ impl Group {
         for (member, ((request, part), (there, readable))) in (0..).zip(parts.zip(found)) {
             let part = part.converted_to_target_schema(request, &there)?;
             let request = &request.with_renamed_tenant_selected(&part.archive);
+
             let mut fitted = adapt_schema_to_version(&part.wanted.definition, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
                 let later = MissingProperties::between_schemas(found, &fitted.definition)?;
                 fitted.definition = later.add_to_schema(&fitted.definition)?;
             }
+
             let selection =
                 selection::build_archive_selection(request, &part.archive, &fitted.definition)?;
             if let Some(tenants) = &selection.tenants {
@@ -84,6 +86,7 @@ impl Group {
             rules.words.offers_replace = matches!(there, Collection::Found(_))
                 && !request.merge
                 && would_accept_replace(request, &self.stored[member as usize]);
+
             all.push(ArchivePlan {
                 request: request.clone(),
                 selection,
@@ -113,6 +116,7 @@ impl Group {
                 is_known_readable: readable.is_some(),
             });
         }
+
         group::check_tenant_flag_applies(&all)?;
         Ok(all)
     }

@@ -186,6 +186,7 @@ impl CollectionRestore<'_> {
         let reported = sources.tenants_with_gap_cause(|it| *it == GapCause::OnServer);
         let mut names = BTreeSet::from_iter(sources.left_alone.keys().cloned());
         names.retain(|it| may_await || !reported.contains(it));
+
         let server = self.session.server_handle(&self.target.client);
         let mut active = Vec::new();
         let mut inactive = Vec::new();
@@ -200,6 +201,7 @@ impl CollectionRestore<'_> {
                 _ => uncounted += u64::from(!reported.contains(&state.name)),
             }
         }
+
         let counts = self.count_objects_per_tenant(&active).await?;
         let mut counts = BTreeMap::from_iter(active.iter().zip(counts));
         let policy = self.session.context().policy;
@@ -220,6 +222,7 @@ impl CollectionRestore<'_> {
                 found => counts.extend(window.iter().zip(found?)),
             }
         }
+
         if uncounted > 0 {
             self.session.warn(&format!(
                 "left alone and not counted: {} of `{}` that may be part of the loss; to merge one, \
@@ -228,6 +231,7 @@ impl CollectionRestore<'_> {
                 target.name
             ));
         }
+
         let shrunken = counts.into_iter().filter_map(|(name, now)| {
             let then = *sources.left_alone.get(name)?;
             let is_halved = is_half_or_more_lost(then, now);

@@ -69,6 +69,7 @@ impl ArchivePlan {
         if !request.restores_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
+
         let precheck = self.new_precheck(session);
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
@@ -83,6 +84,7 @@ impl ArchivePlan {
         {
             all.extend(self.target.no_vectors_warning(target, rules.words.origin)?);
         }
+
         let computed = precheck.vector_names_to_recompute(there)?;
         let models = precheck.vectors_with_changed_model(there)?;
         for model in models.iter().filter(|it| !computed.contains(&it.vector)) {
@@ -102,6 +104,7 @@ impl ArchivePlan {
                 objects,
             )?);
         }
+
         if precheck.vectors_archive_may_lack(there)?.is_empty()
             && !TimeToLiveRule::expires_by_date_property(target)?
         {
@@ -117,6 +120,7 @@ impl ArchivePlan {
                 lacking.push((vector, counted(missing, "object")));
             }
         }
+
         if let Some(mut expired) = rules.expired_objects_warning(contents.expired) {
             let absent = precheck.absent_columns(contents, there)?;
             if !absent.is_empty() {

@@ -320,6 +320,7 @@ impl CollectionRestore<'_> {
             visitor,
             ..target.deactivate_and_plan_reactivation().await?
         });
+
         let mut rejected = self.rejected_keys()?;
         let missing = self.target.objects_recorded_as_missing()?.count;
         if missing > 0 {
@@ -327,6 +328,7 @@ impl CollectionRestore<'_> {
             progress = progress.with_basis(&missing)?;
             self.target.add_missing_keys_to(&mut rejected).await?;
         }
+
         let mut selection = self.archive_selection(facts)?;
         selection
             .left_out_properties
@@ -341,6 +343,7 @@ impl CollectionRestore<'_> {
         if !unread.is_empty() {
             selection.tenants = Some(&self.tenants_with_objects(facts)? - &unread);
         }
+
         let kept = target.kept_objects()?;
         let part = RestoredPart {
             archive: Archive::clone(&self.archive),

@@ -141,6 +141,7 @@ impl RestoreOperation<'_> {
             None
         };
         let is_found = |member| failed == Some(member) || self.damaged.contains(&member);
+
         let mut offered = Vec::new();
         let mut is_written = false;
         for (member, part) in (0..)
@@ -158,6 +159,7 @@ impl RestoreOperation<'_> {
                     path.display()
                 ));
             }
+
             if let Some(older) = next_older_archive(session, &path) {
                 offered.push(older);
                 is_written |= job
@@ -165,6 +167,7 @@ impl RestoreOperation<'_> {
                     .is_some_and(|job| !RecordedJob::of(job).has_damaged_archive(member));
             }
         }
+
         if failed.is_none() || offered.is_empty() || self.is_retrying_rejects() {
             return error;
         }

@@ -61,6 +61,7 @@ async fn check_and_count_conflicts(
     if earlier.is_some() || planned.survey.is_some() {
         return Ok(None);
     }
+
     planned.target.check_new_or_mergeable(session, None).await?;
     if let Some(retry) = &planned.request.retry {
         let folder = session.state.open_job(&retry.job)?;
@@ -73,6 +74,7 @@ async fn check_and_count_conflicts(
             ));
         }
     }
+
     let mut taken = planned
         .new_precheck(session)
         .check_and_select_objects()
@@ -84,12 +86,14 @@ async fn check_and_count_conflicts(
         }
         return Ok(None);
     };
+
     let target = &planned.target;
     target.check_schema_allows_merge(session, found)?;
     let unwritten = target
         .rules
         .target_only_properties(&target.fitted.definition, found)?;
     taken.selection.left_out_properties.extend(unwritten);
+
     if !planned.request.restores_objects(&planned.archive) {
         return Ok(None);
     }

@@ -51,11 +51,13 @@ impl Group {
             {
                 archive.place().0.keep_downloads(file);
             }
+
             require_whole_archive(request, &archive)?;
             let name = request.target_name(&archive);
             pairs.push((archive.header().collection.clone(), name.clone()));
             archives.push((archive, name));
         }
+
         let mut seen = BTreeSet::new();
         if let Some((old, _)) = pairs.iter().find(|(old, _)| !seen.insert(old.clone())) {
             let parts = archives
@@ -75,6 +77,7 @@ impl Group {
             )
             .with_hint(hint));
         }
+
         let renames = Renames::of(pairs)?;
         let stored = archives
             .iter()
@@ -87,6 +90,7 @@ impl Group {
             if request.reading.tenant_for_all.is_some() {
                 definition = with_multi_tenancy_enabled(definition)?;
             }
+
             let mut wanted = request
                 .reshape
                 .derive_target_schema(&definition, &name, &renames)?;
@@ -107,12 +111,14 @@ impl Group {
                 &definition,
                 wanted.definition,
             )?;
+
             parts.push(ArchiveToRestore {
                 archive,
                 name,
                 wanted,
             });
         }
+
         let mut identity = build_restore_job_identity(requests, &parts)?;
         // Each request has only those values of `--tenant` that fit its collection, and the identity needs all of them.
         let mut known = BTreeSet::from_iter(identity.tenants.clone());

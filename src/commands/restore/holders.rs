@@ -120,6 +120,7 @@ impl RestoreOperation<'_> {
                 found.push((member, None));
             }
         }
+
         if !searches.is_empty() {
             let session = self.session.clone();
             let shared = self.destinations.clone();
@@ -131,12 +132,14 @@ impl RestoreOperation<'_> {
                     .map(|(member, holders)| (member, Some(holders))),
             );
         }
+
         for (member, holders) in &mut found {
             if let Some(older) = holders.as_mut().and_then(|it| it.older_copy.take()) {
                 self.requests[*member].older_copy.get_or_insert(older);
             }
         }
         self.refuse_replacing_with_older_copy()?;
+
         if found.is_empty() {
             return Ok(());
         }
@@ -242,6 +245,7 @@ impl RestoreOperation<'_> {
         let archive = self.group.stored[member].clone();
         let server = self.session.server_handle(&self.client);
         let there = server.clone().collection(name).await?;
+
         let mut wanted = request.selected_tenants_archive_omits(&archive);
         let mut existing = ExistingTenants::default();
         let mut replaced = BTreeSet::new();
@@ -282,11 +286,13 @@ impl RestoreOperation<'_> {
                 );
                 self.client.address().clone_into(&mut existing.address);
             }
+
             if request.replace && !earlier.is_some_and(Earlier::blocks_new_command) {
                 let present = server.fetch_selected_tenant_states(name, &wanted).await?;
                 replaced.extend(present.into_iter().map(|it| it.name));
             }
         }
+
         let is_refused = match earlier {
             Some(earlier) => earlier.blocks_new_command(),
             None => !request.merge && !matches!(there, Collection::Missing),

@@ -52,6 +52,7 @@ impl ArchiveToRestore {
         if self.archive.is_ours() {
             reshape.check_references_stay_references(archived, wanted)?;
         }
+
         // The columns of another program's file are read by the definition that the user gives.
         let source = match &reshape.schema {
             Some(schema) if !self.archive.is_ours() => {
@@ -64,6 +65,7 @@ impl ArchiveToRestore {
             .cautions
             .extend(reshape.object_conversion_cautions(source, conversion.as_deref())?);
         part.archive = part.archive.with_conversion(conversion);
+
         let Some(foreign) = self.archive.foreign() else {
             return Ok(part);
         };
@@ -72,6 +74,7 @@ impl ArchiveToRestore {
         }
         // This call refuses a tenant with an unknown status before anything is written.
         foreign_file_tenant_states(&self.archive, &Selection::default())?;
+
         if !foreign.lacks_definition || request.reshape.schema.is_some() {
             return Ok(part);
         }
@@ -92,6 +95,7 @@ impl ArchiveToRestore {
                 .with_nothing_written()
                 .with_hint("its values get the types of the collection; rename or drop columns with --column"));
         }
+
         let mut told = request.foreign_file_options();
         told.reading.definitions = vec![definition.clone()];
         told.reading.collections = vec![self.archive.header().collection.clone()];
@@ -104,6 +108,7 @@ impl ArchiveToRestore {
             part.archive = self.archive.reinterpret_with_options(&told)?;
             definition = wider;
         }
+
         if let Some(moved) = self.archive.tenant_move() {
             part.archive = part.archive.narrowed_to_moved_tenant(moved.clone());
         }
@@ -169,6 +174,7 @@ pub(super) fn build_restore_job_identity(
     let [request, ..] = requests else {
         return Err(Error::new(Kind::Usage, "no archive was named"));
     };
+
     // Every option is named, so that a new one does not compile until it is decided here.
     let RestoreOptions {
         skip_data,
@@ -210,6 +216,7 @@ pub(super) fn build_restore_job_identity(
         emptied: _,
         opened: _,
     } = request;
+
     let mut sources = Vec::new();
     let mut hashes = Vec::new();
     for (request, part) in requests.iter().zip(parts) {
@@ -218,6 +225,7 @@ pub(super) fn build_restore_job_identity(
     }
     let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
     let archived = parts.iter().map(|part| &part.archive.header().collection);
+
     let mut settings = Vec::from_iter(setting_for_changed_schemas(requests, parts));
     settings.extend(settings_for_foreign_files(reading, columns)?);
     if *skip_references {
@@ -241,6 +249,7 @@ pub(super) fn build_restore_job_identity(
                 .flat_map(RestoreAllRequest::job_identity_settings),
         );
     }
+
     // The program decides whether an empty collection is filled or a new one is created, so the identity is the same
     // for both.
     let (merge, conflict) = if *fills {

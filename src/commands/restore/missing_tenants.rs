@@ -115,6 +115,7 @@ impl CollectionRestore<'_> {
         if self.request.retry.is_some() {
             return Ok(Verdict::Complete);
         }
+
         let not_searched = self.tenants_needing_holder_search();
         if !not_searched.is_empty() {
             notes.push(format!(
@@ -126,6 +127,7 @@ impl CollectionRestore<'_> {
         if self.request.skip_data && self.request.is_restore_point {
             return Ok(Verdict::Complete);
         }
+
         let lost = self.request.superseded_by.as_ref();
         notes.extend(
             lost.map(|why| format!("what a later backup has saved is not restored, because {why}")),
@@ -140,6 +142,7 @@ impl CollectionRestore<'_> {
             notes.extend(sources.gaps.iter().map(|it| it.to_sentence()));
             is_complete &= sources.gaps.is_empty();
         }
+
         if is_complete {
             return Ok(Verdict::Complete);
         }
@@ -157,6 +160,7 @@ impl CollectionRestore<'_> {
                 MAX_PRINTED_TENANTS,
             )?;
             notes.extend(adding.map(|command| format!("{when}, run {command}")));
+
             let mode = if self.request.replace {
                 vec![Flag::Replace, Flag::Verify]
             } else {
@@ -273,6 +277,7 @@ pub(super) async fn warn_of_missing_tenants(
         {
             continue;
         }
+
         let mut absent = planned.request.selected_tenants_archive_omits(archive);
         if !absent.is_empty() {
             let server = session.server_handle(&target.client);
@@ -290,12 +295,14 @@ pub(super) async fn warn_of_missing_tenants(
             is_refused: is_refused(planned),
         });
     }
+
     if lacking.is_empty() {
         return Ok(false);
     }
     let Some(first) = group.first() else {
         return Ok(false);
     };
+
     let address = first.target.client.address().to_owned();
     let flags = first
         .request
@@ -340,6 +347,7 @@ fn missing_tenant_warnings(
         let collection = &stock.holdings.entry_of_archive(tenants.place).collection;
         tenants.address == address && target_of(collection) == Some(collection)
     });
+
     let mut warnings = Vec::new();
     for it in all.iter().filter(|it| !it.absent.is_empty()) {
         let wanted = it
@@ -355,6 +363,7 @@ fn missing_tenant_warnings(
             )
         });
         warnings.extend(gaps.map(|gap| format!("`{}`: {}", it.target, gap.to_sentence())));
+
         if it.is_refused {
             let mut names = Vec::from_iter(sources.tenants_from_holders());
             let is_awaited = |name| awaited.iter().any(|it| it.tenants.contains(&name));
@@ -368,6 +377,7 @@ fn missing_tenant_warnings(
             }));
             continue;
         }
+
         let tenants = BTreeSet::from_iter(
             sources
                 .tenants_from_holders()
@@ -384,6 +394,7 @@ fn missing_tenant_warnings(
             });
         }
     }
+
     let mut restores = stock.plan_awaited_tenant_restores(&awaited);
     for it in &mut restores {
         let renamed = target_of(&it.collection).filter(|name| *name != it.collection);

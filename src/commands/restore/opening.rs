@@ -230,6 +230,7 @@ impl CommonRestoreOptions<'_> {
         let has_definition = archive
             .foreign()
             .is_none_or(|foreign| !foreign.lacks_definition);
+
         if request.merge && schema.is_some() && has_definition {
             return Err(Error::new(
                 Kind::Usage,

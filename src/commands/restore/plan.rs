@@ -35,6 +35,7 @@ pub(super) fn build_plan_with_counts(
     let archive = &planned.archive;
     let name = &planned.target.name;
     let path = request.archive.display();
+
     let mut plan = Plan::new(match &request.retry {
         None if request.replace => format!("make collection `{name}` equal to `{path}`"),
         None => format!("restore `{path}` as collection `{name}`"),
@@ -59,6 +60,7 @@ pub(super) fn build_plan_with_counts(
     for column in archive.columns().into_iter().flat_map(|it| &it.lines) {
         plan.words("column", column);
     }
+
     let subset = &request.subset;
     subset.add_selection_to_plan(&mut plan, planned.expected_object_count(), selected);
     planned.target.add_schema_lines(&mut plan);
@@ -88,6 +90,7 @@ pub(super) fn build_plan_with_counts(
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
+
     planned.add_switch_to_plan(&mut plan);
     let aliases = request.aliases_not_switched_or_moved(archive);
     if !aliases.is_empty() && request.retry.is_none() {
@@ -101,6 +104,7 @@ pub(super) fn build_plan_with_counts(
             aliases,
         );
     }
+
     plan.field("conflicts", conflicts);
     if let Some(survey) = &planned.survey {
         survey.add_counts_to_plan(&mut plan);

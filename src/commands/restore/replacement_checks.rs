@@ -153,6 +153,7 @@ pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive)
             Vec::from_iter((!left_out.is_empty()).then(|| some_of(&left_out)))
         }
     };
+
     let why = if request.replace && !archive.is_ours() {
         hint = "pass --merge in the place of --replace, or restore it beside the collection with --name alone".to_owned();
         "was written by another program, so nothing shows that it is complete"
@@ -182,6 +183,7 @@ pub(super) fn require_whole_archive(request: &RestoreOptions, archive: &Archive)
     } else {
         return Ok(());
     };
+
     let message = format!(
         "{flag} needs a whole archive, and `{}` {why}",
         request.archive.display()

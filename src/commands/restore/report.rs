@@ -33,6 +33,7 @@ impl CollectionRestore<'_> {
         let references = job.references.get(&self.number).copied();
         let references = references.unwrap_or_default();
         let conflicts = MergeOutcomeCounts::from_receipts(job, self.number);
+
         let mut verdict = self.verdict_on_counts(tally, facts, notes)?;
         verdict = verdict.max(self.verdict_on_vanished_objects(notes)?);
         notes.extend(dangling_references_note(facts.dangling));
@@ -51,6 +52,7 @@ impl CollectionRestore<'_> {
             }
             verdict = verdict.max(Verdict::Incomplete);
         }
+
         notes.extend(
             self.request
                 .subset
@@ -61,6 +63,7 @@ impl CollectionRestore<'_> {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }
+
         // A resumed job takes what an interrupted batch has written for equal objects. A replace goes back to its
         // archive even if it writes nothing.
         let has_changed_nothing = self.request.merge
@@ -77,6 +80,7 @@ impl CollectionRestore<'_> {
             .expired_objects_warning(facts.selected_archive_part()?.expired);
         notes.extend(expired.map(|it| it.text));
         notes.extend(conflicts.describe_for_report());
+
         verdict = verdict.max(self.verdict_on_extra_objects(tally, conflicts, facts, notes));
         let has_vectorizer = !facts
             .result_of_create_stage()?
@@ -98,6 +102,7 @@ impl CollectionRestore<'_> {
             notes.push(left_out);
             verdict = verdict.max(Verdict::Incomplete);
         }
+
         verdict = verdict.max(replicas::verdict_on_missing_replicas(
             &self.target.folder,
             notes,
@@ -111,6 +116,7 @@ impl CollectionRestore<'_> {
         notes.extend(self.target.respelling_advice(facts)?);
         notes.extend(self.advice_on_differences(facts));
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
+
         let overall = verdict
             .max(self.verdict_on_recorded_difference(notes))
             .max(self.verdict_on_inactive_tenants(group, notes)?)
@@ -248,6 +254,7 @@ impl CollectionRestore<'_> {
         let was_empty = made.before == 0 && made.inactive.is_empty();
         let absent = self.target.objects_recorded_as_missing()?.count;
         let stored = accepted.saturating_sub(taken.repeated + absent);
+
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
             notes.extend(self.rejection_sentences()?);
@@ -269,6 +276,7 @@ impl CollectionRestore<'_> {
             ));
             verdict = verdict.max(Verdict::Incomplete);
         }
+
         if let Some(note) = tenant_shortfall_note(facts, rejected + absent) {
             notes.push(note);
             verdict = Verdict::Different;

@@ -282,6 +282,7 @@ impl TenantChanges {
         let short_name = short_name(&self.target);
         let all = RestoreMark::read_all(&*storage, &short_name)?.into_iter();
         let (replaced, others): (Vec<_>, Vec<_>) = all.partition(|it| it.job() == self.job);
+
         let is_plain = self.keeps_collection_and_tenant_names() && !self.request.alters_objects();
         // Unfinished archives are looked for first, so that one which is published meanwhile is among the finished ones.
         let is_being_saved = self.request.merge && has_unfinished_archive(&*storage, &self.target)?;
@@ -295,6 +296,7 @@ impl TenantChanges {
         {
             return Ok(None);
         }
+
         let stock = DestinationContents::read_for_collection(&storage, &self.target, &[])?;
         let newest = stock.holdings.newest_of_histories();
         let cluster = &self.archive.header().options.cluster;
@@ -305,6 +307,7 @@ impl TenantChanges {
         if concerned.is_empty() && !is_being_saved {
             return Ok(None);
         }
+
         let sources = self.source_archive_by_tenant(&stock);
         let mut differing = if are_holders_unsure {
             self.written.clone()
@@ -326,6 +329,7 @@ impl TenantChanges {
             }
             differing.extend(self.tenants.difference(&equal).cloned());
         }
+
         Ok(Some(Differences {
             storage,
             differing,
@@ -389,6 +393,7 @@ impl TenantChanges {
         let key = HistoryKey::of(stock.holdings.entry_of_archive(newest));
         let hash = |tenant: &Tenant| TenantHash::from_name(tenant.as_str());
         let saved = stock.find_holders_of_tenants(key, &[], self.tenants.iter().map(hash))?;
+
         let mut equal = BTreeSet::new();
         let mut to_compare: BTreeMap<&ArchiveRef, Vec<&Tenant>> = BTreeMap::new();
         for tenant in &self.tenants {
@@ -413,6 +418,7 @@ impl TenantChanges {
                 _ => {}
             }
         }
+
         let ours = tenant_counts_and_digests(&self.archive);
         for (holder, tenants) in to_compare {
             let place = stock.holdings.find_named(holder);
@@ -450,6 +456,7 @@ impl TenantChanges {
             objects: 0,
             tenants: None,
         });
+
         let counts = tenant_counts_and_digests(&self.archive);
         let mut groups: BTreeMap<Option<&ArchiveRef>, TenantsFromArchive> = BTreeMap::new();
         for tenant in found.differing.union(created) {
@@ -464,6 +471,7 @@ impl TenantChanges {
                 group.changed.insert(hash);
             }
         }
+
         let with_source = |(source, group): (Option<&ArchiveRef>, _)| TenantsFromArchive {
             source: source.cloned(),
             ..group
@@ -478,6 +486,7 @@ impl TenantChanges {
             is_import: self.archive.is_undated_foreign_file(),
             tenants: groups.into_iter().map(with_source).collect(),
         };
+
         if !mark.tenants.is_empty() {
             mark.save(&*found.storage)?;
         }

@@ -18,6 +18,7 @@ pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) ->
     if name.is_none() && !request.reshape.disables_multi_tenancy() {
         return Ok(archive);
     }
+
     // The objects of another program's file may lack the tenants that its definition has, and the reverse.
     if !archive.is_ours() {
         let to = Tenant::named(name.unwrap_or_default());
@@ -29,6 +30,7 @@ pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) ->
     if !definition.has_tenants()? {
         return Ok(archive);
     }
+
     let moved = TenantMove::of(definition, &request.tenants, name)?;
     let names = archive.tenants().iter().map(|tenant| tenant.name.as_str());
     lookup::tenants_matching_patterns(
@@ -52,6 +54,7 @@ pub(super) fn renamed_tenant_view(request: &RestoreOptions, archive: Archive) ->
             ),
         ));
     }
+
     Ok(archive.narrowed_to_moved_tenant(moved))
 }
 

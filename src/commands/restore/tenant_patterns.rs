@@ -61,6 +61,7 @@ impl OpenedArchives {
             let Some(names) = tenants_of_archive(session, request, archive).await? else {
                 continue;
             };
+
             let fits =
                 |word: &String| !selected_by(word, names.iter().map(String::as_str)).is_empty();
             let (own, words): (Vec<_>, Vec<_>) = request.tenants.iter().cloned().partition(fits);
@@ -76,6 +77,7 @@ impl OpenedArchives {
                 });
             }
         }
+
         if !is_continued && !misfits.is_empty() {
             let own = session.clone();
             let search = move || Ok((find_in_older_archives(&own, &misfits)?, misfits));
@@ -89,6 +91,7 @@ impl OpenedArchives {
                 };
                 return Err(error.with_nothing_written());
             }
+
             let part = |it: &MatchInOlderArchive| {
                 let subject = format!("{}/{}", it.restore.collection, it.word);
                 LeftOut::from_error(&subject, &it.tenant_not_found_error(&older))
@@ -102,6 +105,7 @@ impl OpenedArchives {
                 }
             }
         }
+
         self.drop_unmatched_patterns(session, &misfits);
         Ok(())
     }
@@ -239,6 +243,7 @@ fn find_in_older_archives(
     if chosen.clone().next().is_none() {
         return Ok(found);
     }
+
     let stock = DestinationContents::read_for_restore_points(
         session,
         chosen.clone().map(|it| &it.archive),
@@ -257,6 +262,7 @@ fn find_in_older_archives(
             if words.iter().all(|it| certainly_lacks_tenant(holding, it)) {
                 continue;
             }
+
             let read = match stock.open_archive(&holding.entry) {
                 Ok(older) => Some(backed_up_tenant_names(&older)),
                 Err(error) if matches!(error.kind(), Kind::Exhausted | Kind::Interrupted) => {

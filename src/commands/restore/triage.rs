@@ -86,9 +86,11 @@ impl RestoreOperation<'_> {
                 },
             );
         }
+
         repeat_recorded_differences(self.session, &mut group, &mut all);
         occupied::refuse_together(&group, &mut all)?;
         let lacks_tenants = Box::pin(self.warn_if_tenants_missing(&group, &all)).await?;
+
         loop {
             group.retain(|planned| {
                 let triage = &all[planned.target.member as usize];
@@ -150,6 +152,7 @@ impl RestoreOperation<'_> {
         for alias in planned.request.aliases_to_create(&planned.archive) {
             refuse_collection_named_like_alias(session, &self.client, &alias, name, None).await?;
         }
+
         let mut there = &planned.target.current_collection;
         if let Some(earlier) = restarted {
             // The restart deletes what the job has created.
@@ -168,6 +171,7 @@ impl RestoreOperation<'_> {
                 return Ok(Triage::Fill);
             }
         }
+
         let found = match there {
             Collection::Found(found) => found,
             Collection::Alias(_) => {
@@ -188,6 +192,7 @@ impl RestoreOperation<'_> {
                     .map(|()| Triage::Create);
             }
         };
+
         let holds = self.reason_target_is_nonempty(planned, found).await?;
         if (holds.is_some() || planned.expected_object_count() == 0)
             && let Some((earlier, verdict)) = self.find_finished_restore(planned, finished).await?
@@ -205,6 +210,7 @@ impl RestoreOperation<'_> {
         if let Some(occupancy) = holds {
             return self.triage_occupied_target(planned, occupancy, group).await;
         }
+
         let archived = planned.archive.header().collection.to_string();
         // Without its only collection, the command would have nothing to do.
         let otherwise = match group {
@@ -248,6 +254,7 @@ impl RestoreOperation<'_> {
         let own = Vec::from_iter(
             own.filter(|(_, options)| has_same_objects_and_schema(options, request)),
         );
+
         let mut change = None;
         let mut unmerged = request.selected_tenants_archive_omits(&planned.stored);
         // If the archive has left out every tenant, the merges that name them are the whole restore.
@@ -265,6 +272,7 @@ impl RestoreOperation<'_> {
                     unmerged.remove(tenant);
                 }
             }
+
             let has_same_tenants = options.tenants == request.tenants;
             let is_whole = if job.spec.identity.merge {
                 unmerged.is_empty() && (has_same_tenants || is_all_in_holders)
@@ -274,6 +282,7 @@ impl RestoreOperation<'_> {
             if !is_whole {
                 continue;
             }
+
             if let Some(why) = target.describe_change_since_job(session, job, true).await? {
                 change.get_or_insert(format!(
                     "job {} has restored `{}`, but the collection may have changed since: {why}",
@@ -288,6 +297,7 @@ impl RestoreOperation<'_> {
             };
             return Ok((verdict != Some(Verdict::Different)).then_some((earlier, verdict)));
         }
+
         if let Some(change) = change {
             session.emit_note(&change);
         }

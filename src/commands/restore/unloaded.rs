@@ -92,6 +92,7 @@ impl RestoreOperation<'_> {
                     continue;
                 }
             }
+
             let cause = own.as_ref().unwrap_or(first);
             let error = Error::new(cause.kind(), cause.message())
                 .with_kept(format!(
@@ -100,6 +101,7 @@ impl RestoreOperation<'_> {
                 .with_hint_of(cause);
             found.push((place, LeftOut::from_error(name.as_str(), &error)));
         }
+
         let collections = parts.iter().zip(&self.requests).map(|(part, request)| {
             let targets = part.wanted.definition.referred_collections().ok();
             (

@@ -160,6 +160,7 @@ impl Restore<'_> {
                 .then(|| member.verdict_with_notes(job, facts, group, &mut notes))
                 .transpose()?;
             notes.extend(member.shrunken_tenants_advice(group, all_facts)?);
+
             judged.push(json!({
                 "collection": name.as_str(),
                 "archive": member.request.archive.display().to_string(),
@@ -177,6 +178,7 @@ impl Restore<'_> {
                 notes,
             }));
         }
+
         *self.receiver.finished.lock() = finished;
         *self.judged.lock() = judged;
         Ok(())
@@ -288,6 +290,7 @@ impl Verb for Restore<'_> {
             // After a disaster, small collections should not wait for a large one.
             open.sort_by_key(|(member, _)| member.archive.object_count());
         }
+
         let mut expected = 0;
         let mut sources = Vec::new();
         let mut sinks = Vec::new();
@@ -299,6 +302,7 @@ impl Verb for Restore<'_> {
             }
             return Ok(build_source_and_sink(all).await?.expecting(Some(expected)));
         }
+
         let state = self.receiver.folder.state()?;
         let mut of_shares = None::<Vec<_>>;
         for (member, facts) in open {
@@ -316,6 +320,7 @@ impl Verb for Restore<'_> {
             sinks.push((member.number, member.open_first_pass_sink(job, facts)?));
             expected += objects;
         }
+
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
         let is_far = self
             .receiver

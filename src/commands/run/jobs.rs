@@ -128,12 +128,14 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         .member("collections", identity.collections.clone())
         .member("tenants", identity.tenants.clone())
         .member("properties", identity.properties.clone());
+
     if let Some(run) = RecordedJob::of(state).run_id() {
         plan.field("run", run);
     }
     if let Some((run_id, shares)) = RUN_ID.of(state)?.zip(SHARES.of(state)?) {
         plan.field("run id", run_id).number("shares", shares.into());
     }
+
     plan.field("status", status(listed))
         .field("phase", &state.stage);
     plan.number("objects done", state.tally.accepted)
@@ -145,6 +147,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         .number("bytes", state.tally.bytes);
     plan.number("retries", state.retries)
         .number("repeated batches", state.repeats);
+
     plan.field("started", &state.started)
         .field("last change", &state.updated);
     if let Some(address) = &state.address {
@@ -170,6 +173,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
     if let Some(code) = state.exit_code {
         plan.number("exit code", code.into());
     }
+
     for archive in &state.archives {
         let unfinished = backup::unfinished_archive_path(state);
         let words = unfinished.map(|it| format!("{} (unfinished)", it.display()));
@@ -183,6 +187,7 @@ pub fn describe_job(jobs: &StateDir, listed: &Listed) -> Result<Plan> {
         plan.number("keep last", last.get().into());
     }
     plan.member("archives", state.archives.clone());
+
     let owed = jobs.obligations_of(&state.job)?;
     let mut owed: Vec<String> = owed.iter().map(ToString::to_string).collect();
     let mut seen = std::collections::HashSet::new();

@@ -155,6 +155,7 @@ impl Caller {
             Ok::<_, Error>(server)
         };
         let server = &limited(&self.servers.main)?;
+
         let transfer = Box::pin(Transfer::plan_if_access_requested(
             session,
             request,
@@ -165,6 +166,7 @@ impl Caller {
             access: transfer.as_ref(),
             ..driver.clone()
         };
+
         let (outcome, left_out) = match &request.work {
             Work::Restore(all) if all.is_empty() && !request.left_out.is_empty() => return Ok(()),
             Work::Restore(all) => {
@@ -203,6 +205,7 @@ impl Caller {
                     .await;
             }
         };
+
         for part in &left_out {
             outcomes.add_early_failure(&*session.reporter, part);
         }
@@ -229,6 +232,7 @@ impl Caller {
         let session = driver.session;
         let request = driver.request;
         refuse_invalid_request(request)?;
+
         let rules = match request.access {
             Some(_) => Some(Box::pin(access::read_rules_for_backup(session, server)).await?),
             None => None,
@@ -240,11 +244,13 @@ impl Caller {
             }
             _ => None,
         };
+
         let new = &NewArchives::default();
         let mut waiting = match &run {
             Some(run) => run.remaining_collections(driver, new, outcomes)?,
             None => (0..request.work.collections_with_own_job().len()).collect(),
         };
+
         let mut recorders = Vec::new();
         for mut recorder in run
             .iter()
@@ -259,11 +265,13 @@ impl Caller {
                 }
             }
         }
+
         self.run_jobs_concurrently(driver, server, run.as_ref(), waiting, new, outcomes)
             .await;
         if outcomes.is_step {
             return Ok(());
         }
+
         if let Some(run) = &run {
             check_destinations(driver, Some(&run.state))?;
             recorder::update_catalogues(session, &request.work, new);
@@ -273,11 +281,13 @@ impl Caller {
                 outcomes.add_job_result(&*session.reporter, "backup", Err(error));
             }
         }
+
         if matches!(request.work, Work::Backup(_)) && !is_resumable_exit_code(outcomes.exit_code())
         {
             let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
             warn_if_shrunk_or_unencrypted(session, &archives.collect::<Vec<_>>(), new);
         }
+
         let marked = run.as_ref().map_or(Ok(()), |run| {
             retention::mark_repeated_archives(session, &run.state)
         });
@@ -423,6 +433,7 @@ impl Caller {
             running.extend(waiting.pop_front().map(|turn| start(slot, turn)));
         }
         drop(running);
+
         deleted_collections::leave_out_deleted_collections(driver, server, vanished, outcomes)
             .await;
     }

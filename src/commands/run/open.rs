@@ -73,6 +73,7 @@ impl<'a> Run<'a> {
         named.map_or(Ok(()), |run| {
             check_server_address_matches(session, run, &address)
         })?;
+
         let _hold = take_over_run_log(driver, &key, named.is_none().then_some(&options)).await?;
         let continued = match named {
             Some(run) => {
@@ -85,6 +86,7 @@ impl<'a> Run<'a> {
             None => run_to_continue(driver, &key, &options)?,
         };
         check_destinations(driver, named.or(continued.as_ref().map(|(_, state)| state)))?;
+
         let names = request.work.collections_with_own_job();
         let is_clear = request.work.kind() == JobKind::Clear;
         let confirmed = match named {
@@ -122,9 +124,11 @@ impl<'a> Run<'a> {
             repeats_after,
             begins_with,
         };
+
         confirmed.iter().try_for_each(|it| it.save(&folder))?;
         request.save(request.work.clone(), |name, bytes| folder.save(name, bytes))?;
         state.write(&folder)?;
+
         Ok(Run {
             session,
             folder,
@@ -202,6 +206,7 @@ impl<'a> Run<'a> {
                 printed::jobs_cancel(&id)
             ));
         }
+
         let first = self
             .state
             .members(&jobs)
@@ -220,6 +225,7 @@ impl<'a> Run<'a> {
                     continue;
                 }
             };
+
             if let Work::Backup(all) = &driver.request.work
                 && let Ok(storage) = all[number].open_destination_storage(session)
             {
@@ -244,6 +250,7 @@ impl<'a> Run<'a> {
                     continue;
                 }
             };
+
             session.emit_note(&format!(
                 "`{name}` is skipped: job {} of this run has finished it",
                 job.job

@@ -90,6 +90,7 @@ impl<'a> PartitionTask<'a> {
         let task = self.partition.task;
         outcomes.is_step = true;
         with_lease_check(session, &self.caller.servers.main)?;
+
         let whole = self.make_or_await_plan().await?;
         if whole.is_done {
             return match task {
@@ -97,12 +98,14 @@ impl<'a> PartitionTask<'a> {
                 Task::Rest | Task::Finish => self.add_finished_job_outcome(&whole, outcomes),
             };
         }
+
         let shares = PartitionedJobShares::of_job(self.checkpoint, &whole)?
             .ok_or_else(|| self.cancelled_error())?;
         let seed = shares.snapshot_whole_job();
         let mut missing = shares.numbers_of_unfinished_shares()?;
         let mut own = missing.clone();
         own.retain(|index| task == Task::Share(*index) || task == Task::Rest);
+
         for index in &own {
             let is_running = || {
                 Ok::<_, Error>(
@@ -115,6 +118,7 @@ impl<'a> PartitionTask<'a> {
                 self.run_share(&shares, *index, &seed).await?;
             }
         }
+
         if !own.is_empty() {
             missing = shares.numbers_of_unfinished_shares()?;
         }

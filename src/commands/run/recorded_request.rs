@@ -121,6 +121,7 @@ impl RecordedCommand {
                 Request::new(rebuild_job_options(jobs, job)?, limits)
             }
         };
+
         match &mut request.work {
             Work::Backup(all) => all
                 .iter_mut()
@@ -142,6 +143,7 @@ impl RecordedCommand {
                 request.is_forced &= time_since(job.started_at()?) <= request.limits.resume_within
             }
         }
+
         let mut needs = request.work.required_access();
         let identity = &job.spec.identity;
         if identity.merge {

@@ -107,6 +107,7 @@ fn rebuild_restore_options(
                 .filter(|name| identity.collections != [name.clone()]),
         }],
     };
+
     let settings = JobSettings::of(identity);
     let reading: Reading = settings
         .reading_as_json()
@@ -121,6 +122,7 @@ fn rebuild_restore_options(
         }
         _ => Vec::new().into_iter(),
     };
+
     let mut archived = identity
         .collections
         .iter()

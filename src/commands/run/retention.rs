@@ -77,6 +77,7 @@ pub(super) async fn apply_retention(
             }
         }
     }
+
     let mut waiting = Vec::new();
     for request in requests {
         let own = session.clone();
@@ -90,6 +91,7 @@ pub(super) async fn apply_retention(
             Err(error) => add_failure(session, error, outcomes),
         }
     }
+
     for (request, mut plan) in waiting {
         for name in &request.groups_of {
             let is_due = plan

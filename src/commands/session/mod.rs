@@ -301,6 +301,7 @@ impl Session {
             is_resumed,
         } = claimed;
         self.warn_of_blocked_writes()?;
+
         let part = PartOfPartitionedJob::from_job_state(&state)?;
         // A new share is a copy of an existing job and so looks resumed. It is reported as resumed only if it has
         // batches.
@@ -316,6 +317,7 @@ impl Session {
         if state.spec.identity.is_partial() {
             self.reporter.event(&Event::Partial);
         }
+
         // The engine's future is boxed, because it is too large for a thread's stack.
         let context = self.context();
         let is_own = part.map(|part| move |lane| part.owns_lane(lane));
@@ -329,6 +331,7 @@ impl Session {
             RESUME_COUNT.of(&state)?.unwrap_or(0),
         ))
         .await;
+
         match outcome {
             Ok(None) => {
                 self.reporter.notice(Notice::Left(folder.id(), None));

@@ -26,6 +26,7 @@ impl StatusContext<'_> {
         if self.request.is_narrowed || is_recovering {
             return Vec::new();
         }
+
         let storage = &*overview.stock.storage;
         let last = last_run_with_roles(self.choice);
         let watched = self.choice.holdings.runs.iter().filter(|run| {
@@ -39,6 +40,7 @@ impl StatusContext<'_> {
         if saved.is_empty() {
             return Vec::new();
         }
+
         let mut findings = Vec::new();
         let present = access::check_version_and_read_rules(session, client).await;
         if let Err(error) = &present {

@@ -22,6 +22,7 @@ impl StatusContext<'_> {
     pub fn destination_findings(&self) -> Vec<Finding> {
         let checked = self.backup_freshness_by_collection();
         let mut expected = self.collections_expected_in_backups();
+
         let (mut all, to_restore) = self.find_losses_since_backup();
         all.extend(self.deleted_collection_problems());
         all.extend(self.loss_between_archives_problems());
@@ -31,6 +32,7 @@ impl StatusContext<'_> {
         keep_only_last_backup_advice(&mut all);
         all.extend(self.loss_onset_notes());
         all.extend(self.vanished_tenants_note(&all));
+
         let obstacles = [
             self.restore_obstacle_findings(&expected),
             self.unsaved_alias_target_problems(&expected),
@@ -39,6 +41,7 @@ impl StatusContext<'_> {
         expected.retain(|it| !self.is_unfinished_job_target(it) && !to_restore.contains(it));
         all.extend(self.backup_freshness_findings(&checked, &expected));
         all.extend(obstacles);
+
         let cold = self.cold_storage_problem();
         all.extend(cold.clone());
         all.extend(self.changed_aliases_note());
@@ -49,6 +52,7 @@ impl StatusContext<'_> {
         );
         all.extend(self.restore_forecast_findings());
         all.extend(self.due_tenant_findings());
+
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected
             .iter()
@@ -114,6 +118,7 @@ impl StatusContext<'_> {
         const OFFLOADED: &str = "the last backup has failed to read offloaded tenants";
         let too_old = format!("no complete archive from the last {age}");
         let archives = &self.choice.holdings.archives;
+
         let is_verified = |name: &str| {
             let listed = self
                 .overview
@@ -149,6 +154,7 @@ impl StatusContext<'_> {
                 .and_then(|it| it.newest);
             last.is_some_and(|at| archives[at].tenants.lacks_offloaded)
         };
+
         let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
             None if is_unknown(name) => Some(UNKNOWN),
             None => Some("no complete archive"),
@@ -159,6 +165,7 @@ impl StatusContext<'_> {
             Some(_) if lacks_offloaded(name) => Some(OFFLOADED),
             Some(_) => (!is_verified(name)).then_some("not verified"),
         };
+
         let mut by_fault: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
         for name in expected {
             by_fault.entry(fault(name)).or_default().push(name);
@@ -195,6 +202,7 @@ impl StatusContext<'_> {
             };
             all.push(finding.with_collections(&names));
         }
+
         let damage = expected
             .iter()
             .find_map(|name| checked.get(name.as_str())?.damage.as_ref());
@@ -261,6 +269,7 @@ impl StatusContext<'_> {
                 .filter(is_own)
                 .unwrap_or(&entry.collection)
         }));
+
         let place = self.request.from.display();
         let holdings = self.choice.holdings;
         let places = restored.iter().filter_map(|it| it.archive);
@@ -273,6 +282,7 @@ impl StatusContext<'_> {
             .filter_map(|it| self.recovery.points.get(it.collection));
         let found = points.filter_map(|it| it.sources.oldest_holder_time());
         let times = last.iter().map(|it| it.timestamp).chain(named).chain(found);
+
         let mut all = vec![match times.min() {
             Some(oldest) => {
                 let objects = places.clone().map(|at| holdings.restorable_objects(at));
@@ -316,6 +326,7 @@ impl StatusContext<'_> {
                 Finding::neutral_note("destination", format!("`{place}` has no complete archive"))
             }
         }];
+
         let Some(stock) = self.overview.map(|it| &it.stock) else {
             return all;
         };
@@ -358,6 +369,7 @@ fn drill_findings(
             (mark, _) => passed.extend(mark.map(|it| it.time)),
         }
     }
+
     let drill = PrintedCommand::new(Verb::Drill)
         .with([Flag::Resume])
         .with(request.remedy_flags.from.clone())
@@ -367,6 +379,7 @@ fn drill_findings(
         "no drill in the last {}",
         format_rough_duration(request.max_drill_age.unwrap_or_default())
     );
+
     let mut all = Vec::new();
     for (fault, names) in [
         ("the last drill has not passed", failed),
@@ -383,6 +396,7 @@ fn drill_findings(
             );
         }
     }
+
     if let Some(oldest) = passed.iter().min() {
         let count = counted(passed.len() as u64, "collection");
         let age = format_rough_duration(time_since(*oldest));

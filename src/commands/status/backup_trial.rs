@@ -75,6 +75,7 @@ impl BackupTrial {
             "rest",
             format!("{}, Weaviate {version}", client.address()),
         ));
+
         let reached = client.reach_grpc(None).await;
         match (
             client.transport(),
@@ -89,6 +90,7 @@ impl BackupTrial {
                 self.findings.push(unusable_grpc_finding(&client, &error));
             }
         }
+
         let policy = session.context().policy;
         let permitted = policy
             .run("check the permissions of the key", || {
@@ -97,9 +99,11 @@ impl BackupTrial {
             .await;
         let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
         self.add_finding_for_check("permissions", permitted, remedy);
+
         // The note is only advice, and a failure to list tenants shows in the check of the permissions.
         let inactive = count_inactive_tenants(&client).await.unwrap_or(0);
         self.findings.extend(many_inactive_tenants_note(inactive));
+
         let rules = access::check_version_and_read_rules(session, &client).await;
         self.reads_access = rules.is_ok();
         let roles = match rules {

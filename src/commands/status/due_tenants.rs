@@ -122,6 +122,7 @@ impl StatusContext<'_> {
         if marks.is_empty() || !is_skipping && self.activate_every_interval(newest).is_none() {
             return Vec::new();
         }
+
         let mut findings = Vec::new();
         let changed = self.inactive_tenants_changed_by_restore(newest, &marks);
         if !changed.is_empty() {
@@ -135,6 +136,7 @@ impl StatusContext<'_> {
                 Finding::neutral_note("backups", message + "; the next backup will").always_shown()
             });
         }
+
         let counts = |mark: &&RestoreMark| {
             let mut counting = newest.summary.iter().flat_map(|it| &it.counting_marks);
             !newest.has_seen_mark(&mark.id) || counting.any(|it| it.mark == mark.id)

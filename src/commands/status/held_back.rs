@@ -25,6 +25,7 @@ impl StatusContext<'_> {
             .flat_map(|it| &it.collections)
             .filter_map(|it| self.choice.collection_by_name_or_alias(it));
         let reported = BTreeSet::from_iter(reported.map(|it| it.collection));
+
         let mut findings = Vec::new();
         let mut gone = Vec::new();
         for chosen in self.collections_to_check_for_restore() {
@@ -47,6 +48,7 @@ impl StatusContext<'_> {
                 _ => {}
             }
         }
+
         if !gone.is_empty() {
             let names = Vec::from_iter(gone.iter().map(|it| it.collection.as_str()));
             let message = format!(

@@ -51,6 +51,7 @@ impl StateDirFindings {
         );
         let reported =
             self.add_run_findings(state, address, &listed, |job| missing.contains_key(job))?;
+
         for it in listed.concerning(address) {
             let job = match &it.state {
                 Ok(job) => job,
@@ -68,6 +69,7 @@ impl StateDirFindings {
                     continue;
                 }
             };
+
             let identity = &job.spec.identity;
             let kind = ExactKind::of(identity);
             self.has_unfinished_backup |= kind == ExactKind::Backup && !job.is_done;
@@ -83,6 +85,7 @@ impl StateDirFindings {
                     lost = Box::pin(LostTarget::find(state, job, client, server)).await;
                 }
             }
+
             let run = RecordedJob::of(job)
                 .run_id()
                 .and_then(|id| reported.get(&id).copied());
@@ -118,6 +121,7 @@ impl StateDirFindings {
                     it.is_running,
                 );
             }
+
             let is_running = it.is_running || run == Some(true);
             let mut owed = state.obligations_of(&it.id)?;
             if fills && !job.is_done && !is_running {
@@ -130,6 +134,7 @@ impl StateDirFindings {
                 self.add_obligation_finding(job, &obligation, address, is_running, &command);
             }
         }
+
         if self.findings.iter().all(|it| it.topic != "jobs") {
             self.findings
                 .push(Finding::good_news("jobs", "none is unfinished"));

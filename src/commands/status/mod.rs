@@ -135,9 +135,11 @@ pub(crate) async fn collect_status_findings(
             own_request.max_age
         )),
     );
+
     let mut all = vec![server::server_health_finding(&client, &server)];
     let unknown = client.require_grpc_address().err();
     all.extend(unknown.map(|it| backup_trial::unusable_grpc_finding(&client, &it)));
+
     let overview = overview.and_then(|found| {
         if request.is_of_profile {
             check_destination_of_profile(session, &request.from)?;
@@ -151,6 +153,7 @@ pub(crate) async fn collect_status_findings(
             "check --from and the access to it",
         ));
     }
+
     let unreadable = |topic, error| {
         Finding::problem_from_error(topic, &error, "check --state-dir and the access to it")
     };
@@ -162,6 +165,7 @@ pub(crate) async fn collect_status_findings(
         all.push(unreadable("jobs", error));
     }
     all.append(&mut local.findings);
+
     if let Ok(server) = &mut server {
         let found = server
             .record_unloaded_collections(session, &client, request)
@@ -173,6 +177,7 @@ pub(crate) async fn collect_status_findings(
         );
         all.extend(server.read_only_shard_findings(&client, &local.blocked_collections));
     }
+
     if let Ok(overview) = &overview {
         let check = BackupCheck {
             session,
@@ -188,10 +193,12 @@ pub(crate) async fn collect_status_findings(
     } else if let Ok(server) = &server {
         all.extend(server.unloaded_collection_problems(&client, None));
     }
+
     if let Err(error) = local.add_standby_findings(&session.state, client.address(), request) {
         all.push(unreadable("standbys", error));
     }
     all.extend(local.findings);
+
     session.stop.check()?;
     all.sort_by_key(|it| !it.is_problem);
     Ok(all)
@@ -224,6 +231,7 @@ impl BackupCheck<'_> {
         let nothing = Holdings::new(Vec::new(), Vec::new(), Timestamp::now());
         let holdings = overview.map_or(&nothing, |it| &it.stock.holdings);
         let choice = catalog::choose_archives_to_restore(holdings, cluster);
+
         if let Some(server) = &mut server {
             let selected = choice.selected_collections(&request.selector).into_iter();
             let archived = selected.filter_map(|(name, it)| Some((name, it.newest?)));
@@ -238,6 +246,7 @@ impl BackupCheck<'_> {
             }
         }
         let server = server.as_deref();
+
         let mut recovery = RestoreAllForecast::new(request, &choice, overview.map(|it| &it.stock));
         if let (Some(server), Some(overview)) = (server, overview) {
             all.extend(
@@ -245,6 +254,7 @@ impl BackupCheck<'_> {
                     .await?,
             );
         }
+
         let context = StatusContext {
             request,
             overview,

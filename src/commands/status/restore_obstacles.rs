@@ -29,6 +29,7 @@ impl StatusContext<'_> {
             let lacking =
                 lacking.filter(|it| chosen.is_included_in_restore() && !expected.contains(*it));
             targets.extend(lacking.map(|target| (target.as_str(), name)));
+
             let (message, remedy) = match self.choice.obstacle_to_restore(chosen) {
                 Some(Obstacle::Refused(at)) => {
                     let error = self.overview.and_then(|overview| {
@@ -79,6 +80,7 @@ impl StatusContext<'_> {
             };
             findings.push(Finding::problem("backups", message, remedy).with_collections(&[name]));
         }
+
         for (target, name) in targets {
             let message = format!(
                 "`{name}` cannot be restored: it refers to `{target}`, which has no archive"
@@ -101,6 +103,7 @@ impl StatusContext<'_> {
                 Finding::problem("backups", message, remedy).with_collections(&[name, target]),
             );
         }
+
         for group in &self.choice.mixed {
             let message = format!(
                 "they refer to each other, and are not saved by one run: {}",
@@ -132,6 +135,7 @@ impl StatusContext<'_> {
         {
             return Vec::new();
         }
+
         let archives = &self.choice.holdings.archives;
         let switched = self.history.switched_aliases.iter();
         let mut had = BTreeSet::from_iter(
@@ -144,6 +148,7 @@ impl StatusContext<'_> {
                 .flat_map(|at| archives[*at].aliases());
             had.extend(aliases.map(|alias| (alias, chosen.collection)));
         }
+
         let judge = |(alias, old): (&str, &str)| {
             let new = server.aliases.get(alias)?;
             let is_left = expected.contains(old) && !expected.contains(alias) && !is_saved(new);

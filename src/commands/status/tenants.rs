@@ -22,6 +22,7 @@ impl StatusContext<'_> {
         let Some(point) = self.recovery.points.get(name) else {
             return Vec::new();
         };
+
         let mut findings = Vec::new();
         if let Some(oldest) = point.sources.oldest_holder_time() {
             let supplied = point
@@ -39,6 +40,7 @@ impl StatusContext<'_> {
             );
             findings.extend((confirmed > 0).then(|| Finding::neutral_note("destination", message)));
         }
+
         if point.sources.unconfirmed > 0 {
             let message = format!(
                 "only the key of the archives shows whether they hold {} of `{name}`; if not, a restore \
@@ -54,6 +56,7 @@ impl StatusContext<'_> {
                     .always_shown(),
             );
         }
+
         for Gap { cause, tenants } in &point.sources.gaps {
             let mut which = counted(tenants.len() as u64, "inactive or offloaded tenant");
             if point.shows_names {
@@ -72,6 +75,7 @@ impl StatusContext<'_> {
                     format!("it has only older copies of {which}, because {why}")
                 }
             };
+
             let message = format!("a restore of `{name}` will exit with 3: {fate}");
             let backup = self.due_tenants_backup_command();
             findings.push(match cause {
@@ -118,6 +122,7 @@ impl StatusContext<'_> {
             return Vec::new();
         };
         let stock = &overview.stock;
+
         let counting = BTreeSet::from_iter(
             self.collections_to_check_for_restore()
                 .iter()
@@ -142,6 +147,7 @@ impl StatusContext<'_> {
         if awaited.is_empty() {
             return Vec::new();
         }
+
         let entries = BTreeMap::from_iter(
             awaited
                 .iter()
@@ -151,6 +157,7 @@ impl StatusContext<'_> {
         let names = Vec::from_iter(names);
         let restores = stock.plan_awaited_tenant_restores(&awaited);
         let tenants = BTreeSet::from_iter(restores.iter().flat_map(|it| &it.tenants));
+
         let mut flags = TenantRestore::flags_for_merging_restore();
         flags.extend(
             self.recovery
@@ -172,6 +179,7 @@ impl StatusContext<'_> {
                 join_first_few_names(&Vec::from_iter(tenants.iter().map(|it| it.as_str())))
             );
         }
+
         let accept = accept_loss_command(&*stock.storage, entries.into_values());
         let remedy = format!("{restore}; or, to do without them, `{accept}`");
         let problem = Finding::problem("shrunk", message, remedy);

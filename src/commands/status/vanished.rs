@@ -117,6 +117,7 @@ impl StatusContext<'_> {
             !self.is_unfinished_job_target(chosen.collection)
                 && !reported.contains(&chosen.collection.to_owned())
         });
+
         let mut vanished = Vec::from_iter(
             checked
                 .into_iter()
@@ -131,11 +132,13 @@ impl StatusContext<'_> {
         vanished
             .iter_mut()
             .for_each(|group| group.tenants.retain(|it| *it <= last_printed));
+
         let restores = stock.plan_awaited_tenant_restores(&vanished);
         let names = restores
             .iter()
             .flat_map(|it| it.tenants.iter().map(String::as_str));
         let names = Vec::from_iter(BTreeSet::from_iter(names));
+
         let is_in_last = vanished.iter().all(|group| {
             let chosen = self.choice.collections.get(self.collection_at(group.place));
             chosen.is_some_and(|own| own.newest == Some(group.place) && own.archive == own.newest)
@@ -150,6 +153,7 @@ impl StatusContext<'_> {
             counted(all.len() as u64, "tenant"),
             join_first_few_names(&collections)
         );
+
         let is_plain = is_in_last && reported.is_empty() && self.is_server_as_archived();
         let mut flags = TenantRestore::flags_for_merging_restore();
         flags.retain(|it| !is_plain || *it != Flag::ForceSchema);

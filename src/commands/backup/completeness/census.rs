@@ -78,6 +78,7 @@ impl Backup<'_> {
         found.is_resumed = walk.is_resumed();
         let name = &self.request.collection;
         found.listed.copy_evidence_to_client(&self.client, name);
+
         if self.lineage.needs_archive_version_2() {
             self.compare_remaining_ids(
                 self.archive_index_entries(job)?,
@@ -98,6 +99,7 @@ impl Backup<'_> {
             self.compare_remaining_ids(archived, &mut walk, &since, &mut found)
                 .await?;
         }
+
         let census = &mut found.census;
         if census.lost > 0
             && self

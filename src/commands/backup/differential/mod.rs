@@ -153,6 +153,7 @@ impl Backup<'_> {
             Ok(index) => index,
             Err(why) => return Ok(Err(why)),
         };
+
         let definition = self.definition_at_start()?;
         let shape = Shape::of(&definition)?;
         let by_content = self
@@ -163,6 +164,7 @@ impl Backup<'_> {
             // If the base may hold the server's stray time stamps among its properties, the objects that have them are
             // stored again, so that all hashes are those of the collection.
             || !index.omits_stamps && StrayStamps::can_occur(&definition);
+
         let workspace = archive_workspace_of_job(&self.folder);
         let mut lists = DifferentialLists {
             unchanged: workspace.writer(DifferentialListKind::Unchanged)?,
@@ -171,20 +173,24 @@ impl Backup<'_> {
             survey: DifferentialCounts::default(),
             step: BaseComparisonStep::default(),
         };
+
         let mut sample = Sample::default();
         let mut offer = |old: &ObjectIndexEntry| {
             if !by_content && self.is_tenant_independently_active(&old.key) {
                 sample.maybe_add_at_random(old);
             }
         };
+
         let progress = self.open_base_comparison_progress(base, by_content)?;
         let (mut walk, mut sums) =
             lists.refill_from_earlier_steps(&progress, index.entries.after(None), &mut offer)?;
         self.reset_stale_replica_tracking(!walk.is_resumed())?;
+
         let live =
             self.stream_live_versions(by_content.then(|| shape.clone()), &walk, &sums.listed)?;
         let mut pairs = KeyMerge::new(index.entries.after(walk.cursor()), live);
         let mut group = Vec::with_capacity(GROUP);
+
         while walk.remaining_keys().is_some() {
             let mut last = None;
             if let Some((key, pair)) = pairs.next().await? {
@@ -206,6 +212,7 @@ impl Backup<'_> {
                 }
                 last = Some((key, ends_step));
             }
+
             self.sort_changes_into_lists(std::mem::take(&mut group), &shape, &mut lists)
                 .await?;
             if walk.is_recorded() && matches!(last, Some((_, false))) {
@@ -217,6 +224,7 @@ impl Backup<'_> {
             sums.changes += step.changes;
             sums.listed.merge_later_listing(step.listed);
         }
+
         // Such a change makes this backup a new base. On the old one, every later differential would have to find the
         // same changes by chance.
         if self
@@ -227,6 +235,7 @@ impl Backup<'_> {
                 "objects have changed without a new update time".to_owned()
             ));
         }
+
         workspace.finish_and_save_list(DifferentialListKind::Unchanged, lists.unchanged)?;
         workspace.finish_and_save_list(DifferentialListKind::Outdated, lists.outdated)?;
         workspace.finish_and_save_list(DifferentialListKind::Wanted, lists.wanted)?;

@@ -90,6 +90,7 @@ impl Lease {
     ) -> Result<Lease> {
         let collection = &request.collection;
         let label = request.labels.cluster.as_str();
+
         let folder = std::path::absolute(session.state.folder(job))
             .doing(|| "cannot find the state directory".to_owned())?;
         // The folder of a job with a checkpoint lasts only as long as its process.
@@ -101,6 +102,7 @@ impl Lease {
             .map(|it| it.path_or_url().to_owned());
         own.cluster = Some(lease_file::cluster_label_hash(label));
         own.is_append_only = storage.is_append_only();
+
         let stored = Arc::new(StoredLease {
             storage: storage.clone(),
             key: job_lease_file_name(collection.as_str(), job),
@@ -114,6 +116,9 @@ impl Lease {
             heart,
             first_number: 1,
         };
+
+        // Another backup may have started at the same time, so the other leases are checked again after this one is
+        // written.
         let lease_request = LeaseRequest {
             session,
             storage,

@@ -49,6 +49,7 @@ impl Recreation {
         if CREATED.of(&state)?.is_some_and(is_made) {
             return Ok(Creator::Ours);
         }
+
         let is_deleted = DELETED.is_in(&state);
         if !is_deleted {
             match self.compare_with_identity_marks(found).await? {
@@ -89,6 +90,7 @@ impl Recreation {
                 IsSameCollection::Unknown(_) | IsSameCollection::No(_) => {}
             }
         }
+
         let may_be_ours = is_deleted || must_recreate_collection(&self.folder)?;
         let is_ours = may_be_ours
             && self.compare_with_saved_schema(kept, found)? != SchemaMatch::Other

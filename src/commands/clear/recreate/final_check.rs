@@ -16,6 +16,7 @@ impl Recreation {
         let Some(planned) = self.planned.as_ref().filter(|planned| !planned.with_new) else {
             return Ok(());
         };
+
         if let Some(copy) = &planned.archive {
             copy.check_holds_all_objects(
                 &planned.safety,
@@ -29,6 +30,7 @@ impl Recreation {
                 return self.check_no_new_tenant(kept).await;
             }
         }
+
         let tenants = self.fetch_tenants(&kept.definition).await?;
         let planned_tenants: HashSet<_> = planned.tenants.iter().collect();
         for tenant in &tenants {
@@ -42,11 +44,13 @@ impl Recreation {
         if tenants.len() < planned.tenants.len() {
             return Err(self.changed_collection_error("some of its tenants were deleted"));
         }
+
         if planned.archive.is_some() && self.client.counts_by_single_replica(&self.name) {
             // The counts of single replicas differ without any write, and the archive was just seen to hold every
             // object.
             return Ok(());
         }
+
         let active = if kept.definition.has_tenants()? {
             active_tenants_among(&tenants)
         } else {

@@ -72,12 +72,14 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         Some(presence) => one.adapt_to_tenant_changes(presence, &part.to_activate.folder),
         None => one.allow_tenant_activation(part.to_activate_in_target),
     }
+
     let mut two =
         InspectedEnd::from_live_collection(session, part.source, part.source_name).await?;
     match part.presence {
         Some(presence) => two.adapt_to_tenant_changes(presence, &part.to_activate.folder),
         None => two.allow_tenant_activation(part.to_activate),
     }
+
     two.limit_to_selection(&part.selection);
     if let Some(moved) = part.moved {
         part.selection.tenants = Some([moved.to.clone()].into());
@@ -89,6 +91,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     }
     // The objects are compared as the target has stored them.
     two.definition = with_names(&one.definition, &part.renames.reversed())?;
+
     let has_no_rejects = part.rejected.is_empty();
     let judge = CopyJudge {
         rejected: part.rejected,
@@ -105,6 +108,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         was_never_copied: part.was_never_copied,
         is_filtered: !part.selection.filters.is_empty(),
     };
+
     let wanted = ComparisonOptions {
         limit: NAMED,
         skip_inactive: true,

@@ -164,6 +164,7 @@ async fn show_plan_and_compare(
 ) -> Result<Comparison> {
     let scope = Scope::common_to_both_ends(&one, &two, &wanted.selection, wanted.skip_inactive)?;
     session.show_plan(&comparison_plan(&one, &two, &scope));
+
     let mut found = Comparison {
         one: EndTally::empty_with_title(&one.title),
         two: EndTally::empty_with_title(&two.title),
@@ -182,6 +183,7 @@ async fn show_plan_and_compare(
     } else {
         found.left_out.extend(scope.narrowed.iter().cloned())
     }
+
     let names = match &wanted.renames {
         Some(renames) => renames.clone(),
         None => renamed_references::derive_collection_renames(&one.definition, &two.definition)?,
@@ -202,6 +204,7 @@ async fn show_plan_and_compare(
             &mut found,
         )?;
     }
+
     // Prefer the name of the live collection, because the archive may have the name of another one, which is not read
     // at all.
     let named = [&one, &two].into_iter().find(|it| it.archive().is_none());
@@ -215,12 +218,14 @@ async fn show_plan_and_compare(
         scope,
     };
     found = ends.compare_objects(session, wanted, judge, &found).await?;
+
     for end in [&ends.one, &ends.two] {
         found
             .left_out
             .extend(end.check_collection_not_replaced(session).await?);
     }
     check_digests_confirm_equality(&found)?;
+
     let selection = &wanted.selection;
     let may_match_nothing =
         selection.selects_objects() || selection.tenants.as_ref().is_some_and(|it| it.is_empty());
@@ -232,6 +237,7 @@ async fn show_plan_and_compare(
                 .extend(ends.scope.describe_wholly_uncompared_archive(seen, read));
         }
     }
+
     let replicas = [&ends.one, &ends.two]
         .into_iter()
         .filter_map(InspectedEnd::unreachable_replicas_reason);
@@ -240,6 +246,7 @@ async fn show_plan_and_compare(
     found
         .left_out
         .extend(replicas.collect::<BTreeSet<String>>());
+
     if wanted.is_change_told && found.counts.unreadable == 0 {
         for (seen, read) in [(&ends.one, &found.one), (&ends.two, &found.two)] {
             found

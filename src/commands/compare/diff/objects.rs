@@ -62,12 +62,14 @@ impl Ends {
             })
         };
         let rounds = [round(false)?, round(true)?];
+
         let mut checks = Vec::new();
         for (end, place) in [(&self.one, "first end"), (&self.two, "second end")] {
             let check = end.new_stale_replica_check(session, &policy, &self.scope);
             let progress = progress.with_basis(&place)?;
             checks.extend(check.map(|check| (end, check.with_recorded_read_start(progress))));
         }
+
         'again: loop {
             for (_, check) in &mut checks {
                 check.record_counts_before_read().await?;
@@ -75,6 +77,7 @@ impl Ends {
             let mut found = before.clone();
             let mut unproven = Vec::new();
             self.compare_sorting_if_needed(&rounds, &mut found).await?;
+
             for (end, check) in &mut checks {
                 match check.decide_whether_to_reread().await? {
                     ControlFlow::Continue(()) => {
@@ -190,11 +193,13 @@ impl Ends {
             })
         };
         let reaches = Vec::from_iter(recorders.iter().filter_map(reach));
+
         let ones = self.open_object_streams(round, &self.one, &self.names, &reaches, &listed[0]);
         let ones = ones.await?;
         let same_names = Renames::default();
         let twos = self.open_object_streams(round, &self.two, &same_names, &reaches, &listed[1]);
         let twos = twos.await?;
+
         let progress = Progress {
             reporter: &*round.session.reporter,
             total: self.one.total.max(self.two.total),
@@ -211,11 +216,13 @@ impl Ends {
             (merge, recorder)
         });
         let mut merges = Vec::from_iter(merges);
+
         let mut running = Vec::new();
         for (merge, recorder) in &mut merges {
             running.push(merge.compare_whole_range(Some(&mut **recorder)));
         }
         try_join_all(running).await?;
+
         for (mut merge, _) in merges {
             let (one, two) = merge.sides.streams_mut();
             tallies[0].absorb(std::mem::take(&mut one.tallies));

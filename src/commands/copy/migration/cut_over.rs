@@ -59,6 +59,7 @@ pub(in crate::commands::copy) async fn cut_over(
     let Some(asked) = recorded_write_block_settings(&first.target.folder.state()?)? else {
         return Ok(());
     };
+
     let mut blocked = Vec::new();
     let outcome = erased(cut_over_unswitched_collections(
         job,
@@ -72,12 +73,14 @@ pub(in crate::commands::copy) async fn cut_over(
             all.iter()
                 .all(|it| it.is_complete() && it.is_switched != Some(false))
         });
+
     // This does not count as blocked time, because applications already write to the target.
     let results = outcome.as_deref().unwrap_or_default();
     erased(watch_sources_after_last_pass(
         group, results, &blocked, stays,
     ))
     .await?;
+
     let ending = Instant::now();
     let mut ended = Ok(());
     for (member, _) in &*group {
@@ -93,6 +96,7 @@ pub(in crate::commands::copy) async fn cut_over(
         });
     }
     let ending = whole_millis(ending.elapsed());
+
     let results = match (outcome, ended) {
         (Err(error), Err(why)) => {
             // The end of this attempt and the next attempt try again to allow writes.
@@ -104,6 +108,7 @@ pub(in crate::commands::copy) async fn cut_over(
         }
         (outcome, ended) => ended.and(outcome)?,
     };
+
     for ((member, facts), mut done) in group.iter_mut().zip(results) {
         if done.blocked_ms > 0 {
             done.blocked_ms += ending;
@@ -211,7 +216,9 @@ async fn catch_up_and_cut_over(
     let Some(first) = members.first() else {
         return Ok(Vec::new());
     };
+
     catch_up_before_block(job, &mut rounds, at_most).await?;
+
     let mut is_incomplete = false;
     for passes in &rounds.members {
         is_incomplete |= !passes.member.target.has_passed_search_check()?;
@@ -226,6 +233,7 @@ async fn catch_up_and_cut_over(
     if switches && (is_incomplete || rounds.has_lost_tenants().await?) {
         return compare_without_blocking(job, &rounds).await;
     }
+
     let mut drain_time = Duration::ZERO;
     for member in &members {
         member
@@ -235,11 +243,13 @@ async fn catch_up_and_cut_over(
         member.check_ends_and_restore_settings().await?;
         drain_time = drain_time.max(member.drain_time_after_switch().await?);
     }
+
     if switches && !rounds.can_cover_all_tenants().await? {
         let mut results = results_of_last_pass(&rounds, &CutOver::default())?;
         switch_aliases_if_ready(&members, &mut results, None, at_most).await?;
         return Ok(results);
     }
+
     let mut attempts = 0;
     let (mut results, proof, began) = 'blocks: loop {
         for passes in &rounds.members {
@@ -247,14 +257,18 @@ async fn catch_up_and_cut_over(
                 .activate_remainder(&first.session.context().policy)
                 .await?;
         }
+
         let mut common = CutOver {
             drain_ms: whole_millis(drain_time),
             source_time: first.source.server_time().await?.unwrap_or_default(),
             target_time: first.target.client.server_time().await?.unwrap_or_default(),
             ..CutOver::default()
         };
+        // If this attempt is killed during the block, the next one measures from this record how long writes stayed
+        // blocked.
         left_blocked::record_block_start(&first.target.folder)?;
         let limit = BlockLimit::begin(at_most, asked.stays);
+
         let unproven = loop {
             if let Some(unproven) =
                 erased(block_writes_and_copy_changes(&mut rounds, &limit)).await?
@@ -266,6 +280,7 @@ async fn catch_up_and_cut_over(
                 common.promised_until = first.source.server_time_after_last_reply();
             }
             let results = results_of_last_pass(&rounds, &common)?;
+
             let check = erased(check_and_prepare_targets(job, &rounds, &results, &limit));
             let proof = ReadyForSwitch::after(erased(limit.check(check))).await?;
             // Tenants may have woken during that check.
@@ -278,6 +293,7 @@ async fn catch_up_and_cut_over(
             }
             prepare_another_pass(&rounds, &limit).await?;
         };
+
         attempts += 1;
         if attempts == MAX_BLOCKS {
             return Err(unproven.with_kept(NOT_SWITCHED));
@@ -285,12 +301,15 @@ async fn catch_up_and_cut_over(
         first.session.warn(&format!(
             "{unproven}; writes are allowed, and blocked again later"
         ));
+
         for passes in &mut rounds.members {
             passes.member.unblock_source_writes().await?;
             passes.forget_block();
         }
         rounds.run_until_few_changes().await?;
     };
+
+    // The drain time is recorded before the switch, because another process may be the one that allows writes again.
     if let Some(proof) = &proof {
         if has_moved {
             proof.mark_as_begun();
@@ -300,10 +319,12 @@ async fn catch_up_and_cut_over(
         drain::record_drain_time(&first.target.folder, drain_time)?;
     }
     let switched = switch_aliases_if_ready(&members, &mut results, proof.as_ref(), at_most).await;
+    // If no request to move an alias was sent, writes may be allowed again without waiting.
     if switched.is_err() && proof.is_some_and(|it| !it.may_have_switched()) {
         drain::record_drain_time(&first.target.folder, Duration::ZERO)?;
     }
     switched?;
+
     let blocked_ms = whole_millis(began.elapsed());
     Ok(results
         .into_iter()

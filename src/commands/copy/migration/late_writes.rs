@@ -144,6 +144,7 @@ impl CollectionCopy<'_> {
         if active.is_empty() && inactive.is_empty() {
             return Ok(false);
         }
+
         let mut records = CatchUp::from_records(self, facts)?;
         let mut compared = Vec::new();
         if !active.is_empty() {
@@ -159,6 +160,7 @@ impl CollectionCopy<'_> {
                 }
             }
         }
+
         for window in inactive.chunks(TENANTS_PER_WINDOW) {
             let untouched = self
                 .compare_in_window(window, Box::pin(records.find_uncopied_writes(window)))
@@ -166,6 +168,7 @@ impl CollectionCopy<'_> {
             self.watch.mark_resting(untouched.clone());
             compared.extend(untouched);
         }
+
         self.update_suspects(|suspects| {
             for tenant in compared {
                 if self

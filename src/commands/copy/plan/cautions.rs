@@ -26,6 +26,7 @@ impl CollectionPlan {
         if self.request.skip_vectors {
             return self.add_revectorize_cautions(&[]).map(|()| Vec::new());
         }
+
         let source = &self
             .request
             .reshape
@@ -33,6 +34,7 @@ impl CollectionPlan {
         let rules = self.request.rules_for_writing_target();
         let there = self.target.schema_to_merge_into();
         let target = there.unwrap_or(&self.target.fitted.definition);
+
         let centroids = rules.lost_ref2vec_warning(target)?;
         let models =
             VectorModelChange::find_all(source, &self.target.fitted.definition, there, false)?;
@@ -40,6 +42,7 @@ impl CollectionPlan {
         let mut left_out = BTreeSet::from_iter(lacking.clone());
         let kept = rules.vectors_kept_by_selection(&left_out, target)?;
         self.target.cautions.extend(centroids);
+
         // A sync leaves out no single vectors, because all syncs of a standby must agree and its record holds only
         // `--skip-vectors`.
         let (flags, computes) = match self.request.sync {
@@ -50,6 +53,7 @@ impl CollectionPlan {
             left_out.extend(VectorModelChange::outdated_vector_names(&models));
         }
         self.selection.left_out = recorded.unwrap_or(left_out);
+
         for model in &models {
             if self.selection.left_out.contains(&model.vector) {
                 self.request.revectorize = true;
@@ -60,6 +64,7 @@ impl CollectionPlan {
             }
         }
         self.add_revectorize_cautions(&models)?;
+
         Ok(lacking
             .into_iter()
             .filter(|it| !kept.vectors.contains(it))

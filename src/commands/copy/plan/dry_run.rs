@@ -25,6 +25,7 @@ pub(in crate::commands::copy) async fn dry_run(
     earlier: Option<&Earlier>,
 ) -> Result<()> {
     let request = &planned.request;
+
     if planned.is_standby {
         let mut plan = build_displayed_plan(planned);
         let decided = async {
@@ -38,6 +39,7 @@ pub(in crate::commands::copy) async fn dry_run(
         session.show_plan(&plan);
         return decided;
     }
+
     let selected = planned
         .seen
         .count_matching_objects(session, &planned.selection)
@@ -49,6 +51,7 @@ pub(in crate::commands::copy) async fn dry_run(
         _ => planned.target.describe_possible_conflicts().to_owned(),
     };
     let mut plan = build_displayed_plan_with_counts(planned, &conflicts, selected);
+
     let ends = &planned.ends;
     let seen = &planned.seen;
     let fate = if request.name == request.collection {
@@ -59,6 +62,7 @@ pub(in crate::commands::copy) async fn dry_run(
         "stay with the source"
     };
     add_aliases_to_plan(session, &ends.source, &request.collection, fate, &mut plan).await?;
+
     let active = seen.counts.iter().map(|(tenant, _)| tenant);
     let source = seen
         .live
@@ -84,6 +88,7 @@ pub(in crate::commands::copy) async fn dry_run(
         )
         .await;
     }
+
     session.show_plan(&plan);
     decided.map(drop)
 }

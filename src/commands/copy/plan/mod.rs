@@ -32,6 +32,7 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     let request = &planned.request;
     let ends = &planned.ends;
     let seen = &planned.seen;
+
     let mut plan = Plan::new(format!(
         "copy collection `{}` to `{}`",
         request.collection, request.name
@@ -44,6 +45,7 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     );
     plan.field("source", source);
     planned.target.add_target_to_plan(&mut plan);
+
     request
         .subset
         .add_count_to_plan(&mut plan, seen.count, selected, seen.to_activate.len());
@@ -55,6 +57,7 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     if request.skip_references {
         plan.field("cross-references", "left out");
     }
+
     if let Ok(Some(words)) =
         TimeToLiveRule::restarted_lifetimes_note(&planned.target.fitted.definition)
     {
@@ -68,6 +71,7 @@ pub(in crate::commands::copy) fn build_displayed_plan_with_counts(
     for caution in &planned.target.cautions {
         caution.add_to_plan(&mut plan);
     }
+
     match request.sync {
         Some(limit) => plan
             .flag("first sync", !planned.is_standby)

@@ -72,6 +72,7 @@ impl<'a> StandbyUpdater<'a> {
             .session
             .reporter
             .event(&Event::Stage { doing: &doing });
+
         let created = standby.tenants_to_create();
         let deleted = standby.tenants_where(|it| it.treatment == Treatment::Delete);
         let about = &mut standby.record.about;
@@ -83,6 +84,7 @@ impl<'a> StandbyUpdater<'a> {
         target
             .folder
             .update_state(|state| CHANGES_STANDBYS.set(state))?;
+
         if let count @ 1.. = scan.counts.losses.overwritten {
             let count = counted(count, "object");
             let name = &target.name;
@@ -90,6 +92,7 @@ impl<'a> StandbyUpdater<'a> {
                 "the sync overwrites {count} of which `{name}` may have the later version"
             ));
         }
+
         let new = standby.properties_missing_in_standby()?;
         if !new.is_empty() {
             standby.now.target = member.add_properties_to_target(&new).await?;
@@ -99,6 +102,7 @@ impl<'a> StandbyUpdater<'a> {
         target
             .guard
             .update_and_save_marks(|marks| marks.definition = None)?;
+
         delete_and_create_tenants(member, &standby, &deleted, &created).await?;
         for tenant in &deleted {
             standby.tenants.remove(tenant);
@@ -107,6 +111,7 @@ impl<'a> StandbyUpdater<'a> {
             let pair = standby.tenants.entry(tenant.clone());
             pair.and_modify(|it| it.standby = Some(TenantStatus::Hot));
         }
+
         if member.target.must_search_for_earlier_writes()? {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
@@ -114,6 +119,7 @@ impl<'a> StandbyUpdater<'a> {
         done.deleted += scan.counts.losses.in_deleted_tenants;
         done.tenants_created += created.len() as u64;
         done.tenants_deleted += deleted.len() as u64;
+
         Ok(StandbyUpdater {
             copier: Copier::new(member, &standby.now, standby.build_comparison(&[])?)?,
 
@@ -132,15 +138,18 @@ impl<'a> StandbyUpdater<'a> {
     pub async fn finish_and_save_record(mut self) -> Result<()> {
         let member = self.member;
         member.require_same_ends().await?;
+
         self.sync_tenant_states().await?;
         let is_active =
             |it: TenantPair| it.treatment == Treatment::Follow && !it.needs_source_activation();
         let active = self.standby.tenants_where(is_active);
         Box::pin(member.train_standby_compression(&self.standby.now.target, active)).await?;
+
         member.record_missing_replicas()?;
         member
             .source_assurance_recorder()
             .record_and_warn_if_unproven(self.scan.assurance)?;
+
         let mut left_out = self.sync_aliases().await?;
         left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);
         let is_wanted = |it: TenantPair| {
@@ -165,6 +174,7 @@ impl<'a> StandbyUpdater<'a> {
             "tenant",
             "the key may not see in the source",
         ));
+
         let rejected = std::mem::take(&mut *self.rejected.lock());
         let searches = member.target.search_verdict_with_notes(&mut Vec::new())?;
         if rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete {
@@ -172,6 +182,7 @@ impl<'a> StandbyUpdater<'a> {
         }
         self.standby.record.about.is_promoted = false;
         self.standby.record.save()?;
+
         let mut done = self.done.lock();
         done.dangling = self.dangling.lock().len() as u64;
         done.rejects = rejected

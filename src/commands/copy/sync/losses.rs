@@ -36,6 +36,7 @@ impl Standby<'_> {
         if limit.allows_deleting(lost, losses.all) {
             return Ok(());
         }
+
         let source = &self.request.collection;
         let name = &self.request.name;
         let tenants = self.tenants_where(|it| it.treatment == Treatment::Delete);
@@ -55,6 +56,7 @@ impl Standby<'_> {
         } else {
             "delete or overwrite"
         };
+
         let message = format!(
             "the sync would {verb} {} of {} in `{name}`, and --max-deletes allows {limit}{cause}",
             grouped(lost),

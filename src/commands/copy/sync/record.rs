@@ -248,6 +248,7 @@ fn find_standby_record(
     let mut all = read_standby_records(session, name)?;
     // After a failover, the source has a record with the same name.
     all.retain(|(_, it)| it.standby_address != source.address() || *name != request.collection);
+
     let position = all
         .iter()
         .position(|(_, about)| about.standby_address == address);
@@ -270,6 +271,7 @@ fn find_standby_record(
             &format!("{hint}, or --adopt to compare it with the source and keep it; {START_OVER}"),
         ));
     };
+
     let (folder, about) = all.swap_remove(position);
     let differences = about.settings.differences(&fixed_sync_settings(request)?);
     if !differences.is_empty() {
@@ -287,6 +289,7 @@ fn find_standby_record(
             &format!("use the settings of the first sync; {START_OVER}"),
         ));
     }
+
     if about.source_address != source.address() && !session.is_moved {
         let then = &about.source_address;
         let now = source.address();

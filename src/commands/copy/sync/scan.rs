@@ -132,16 +132,19 @@ impl Standby<'_> {
             assurance: None,
             stride,
         };
+
         let wakes_standby = |it: TenantPair| it.lists_standby && it.is_inactive_in_standby();
         let wakes = |tenant: &Tenant| {
             let pair = self.tenants.get(tenant);
             pair.is_some_and(|it| it.needs_source_activation() || wakes_standby(*it))
         };
+
         for window in divide_into_windows(self.tenants.keys().cloned().collect(), wakes) {
             loop {
                 let source =
                     self.filter_tenants_of_window(&window, |_, it| it.needs_source_activation());
                 let standby = self.filter_tenants_of_window(&window, |_, it| wakes_standby(it));
+
                 let mut activated = ActivatedNames::default();
                 let outcome = async {
                     self.activate_at_both_ends(&source, &standby, &mut activated)
@@ -151,6 +154,7 @@ impl Standby<'_> {
                 };
                 let outcome = outcome.await;
                 let deactivated = self.deactivate_at_both_ends(activated).await;
+
                 match outcome {
                     Err(error)
                         if deactivated.is_ok()
@@ -209,11 +213,13 @@ impl Standby<'_> {
         let record = &self.record;
         let mut counts = scan.counts.clone();
         let mut to_read = ObjectsNeedingContentCheck::new(record)?;
+
         let size = source.source.keys.keys_at_once();
         let mut keys = KeyMerge::new(
             Keys::of(&source.policy, &source.source.keys).with_page_size(size),
             own,
         );
+
         let of_opposite = self
             .opposite
             .as_ref()
@@ -230,8 +236,10 @@ impl Standby<'_> {
         ]
         .map(Appender::for_file);
         let [changed, contested, rewritten, deleted, new_starts] = &mut files;
+
         let trusts_versions = !self.request.verify && !self.are_recorded_versions_unreliable()?;
         let expiry = self.source_expiry_rule()?;
+
         while let Some((key, pair)) = keys.next().await? {
             let (times, version) = match pair {
                 Pair::Both(times, version) => (Some(times), Some(version)),
@@ -248,6 +256,7 @@ impl Standby<'_> {
                 }
                 continue;
             };
+
             let start = expiry
                 .as_ref()
                 .and_then(|it| it.start_of_object_lifetime(times))
@@ -259,6 +268,7 @@ impl Standby<'_> {
                 new_starts.push(key.clone(), start)?;
             }
             counts.last_created = counts.last_created.max(Some(times.created));
+
             if version.is_some() {
                 let known = match copied.version_of_key(&key)? {
                     Some(Version::Updated(time)) => Some(time),
@@ -273,6 +283,7 @@ impl Standby<'_> {
                 if is_old && to_read.with_old_objects.last() != Some(&key.tenant) {
                     to_read.with_old_objects.insert(key.tenant.clone());
                 }
+
                 if trusts_versions && known == Some(times.updated) {
                     counts.unchanged += 1;
                     to_read
@@ -292,10 +303,12 @@ impl Standby<'_> {
                 losses.overwritten += 1;
                 losses.unsynced.get_or_insert(key.clone());
             }
+
             counts.changed += 1;
             scan.tenants.insert(key.tenant.clone());
             changed.push(key, Version::Uncertain)?;
         }
+
         files.into_iter().try_for_each(Appender::flush)?;
         Ok((counts, to_read))
     }

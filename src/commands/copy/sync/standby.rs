@@ -105,9 +105,11 @@ impl<'a> Standby<'a> {
         let started = Timestamp::now();
         let source_time = session.server_handle(source).server_time();
         let source_time = source_time.await?.unwrap_or(started.as_millisecond());
+
         let one = LiveEnd::read_from_server(session, source, &request.collection).await?;
         let two = LiveEnd::read_from_server(session, target, &request.name).await?;
         let selection = request.subset.to_checked_selection(&one.definition)?;
+
         let record = match record {
             Some(record) => record,
             None => {
@@ -119,6 +121,7 @@ impl<'a> Standby<'a> {
                 )?
             }
         };
+
         let mut standby = Standby {
             opposite: StandbyRecord::open_for_reverse_sync(session, request, [source, target])?,
             has_silent_changes: false,
@@ -149,6 +152,7 @@ impl<'a> Standby<'a> {
             record,
             source_time,
         };
+
         for tenant in standby.tenants_where(|it| it.treatment == Treatment::Delete) {
             let treatment = standby
                 .treatment_of_vanished_tenant(&tenant, Treatment::Delete)
@@ -239,6 +243,7 @@ impl<'a> Standby<'a> {
                 self.record_refusal_and_build_error(&format!("it has the new tenant `{tenant}`"))
             );
         }
+
         let source = &self.request.collection;
         let name = &self.request.name;
         if let Some(what) = self.describe_incompatible_schema_change()? {
@@ -247,6 +252,7 @@ impl<'a> Standby<'a> {
                 .with_kept("nothing was changed")
                 .with_hint(START_OVER));
         }
+
         let is_compared =
             |it: TenantPair| matches!(it.treatment, Treatment::Follow | Treatment::Delete);
         if self.record.is_adopted
@@ -260,6 +266,7 @@ impl<'a> Standby<'a> {
                 .with_kept("nothing was changed")
                 .with_hint("select all its tenants, and pass --activate-tenants"));
         }
+
         if let Some(first) = first_changed_source_setting(
             &about.source_definition,
             &self.now.source,
@@ -436,6 +443,7 @@ impl<'a> Standby<'a> {
     ) -> Result<Contents> {
         let found = self.read_content_hashes(comparison, keys).await?;
         let expires = self.now.target.has_ttl()?;
+
         let mut late = Vec::new();
         let mut rewritten = Vec::new();
         for (key, expected) in keys
@@ -447,6 +455,7 @@ impl<'a> Standby<'a> {
             if version == expected.version {
                 continue;
             }
+
             let is_own = match content {
                 Some(content) => {
                     expected.intent == Some(Version::Updated(content.checksum_without_references()))
@@ -474,6 +483,7 @@ impl<'a> Standby<'a> {
             }
             late.push((key.clone(), version.unwrap_or(Version::Deleted)));
         }
+
         // An object that still equals its source is accepted, because a repair of the indexes from another machine
         // changes only update times.
         if !rewritten.is_empty() {
@@ -488,6 +498,7 @@ impl<'a> Standby<'a> {
                 }
             }
         }
+
         if self.folder.is_some() && !late.is_empty() {
             self.record.record_versions_and_clear_intents(late)?;
         }

@@ -143,6 +143,7 @@ impl DestinationContents {
                 }
             }
         }
+
         let restore = |(place, hashes): (usize, BTreeSet<TenantHash>)| {
             let archive = self
                 .open_archive(holdings.entry_of_archive(place))
@@ -153,6 +154,7 @@ impl DestinationContents {
             let wanted = by_run.get(&holdings.timeline.run_that_made_archive(place))?;
             names.retain(|it| wanted.contains(&TenantHash::from_name(it)));
             names.first()?;
+
             let (tenants, shared_tenants) = names
                 .into_iter()
                 .cloned()
@@ -170,6 +172,7 @@ impl DestinationContents {
                 references: references.iter().map(ToString::to_string).collect(),
             })
         };
+
         by_archive.into_iter().filter_map(restore).collect()
     }
 }

@@ -130,6 +130,7 @@ impl HolderSearch<'_> {
             }
         }
         drop(record);
+
         for (named, held) in by_holder.into_iter().rev() {
             self.session.stop.check()?;
             self.stock.listing.check_was_read(&named.file)?;
@@ -256,6 +257,7 @@ impl HolderSearch<'_> {
             }
             _ => return Ok(Candidate::Damaged(format!("`{file}` is damaged"))),
         }
+
         let failed = |error: Error| match error.kind() {
             _ if is_fatal_search_error(&error) => Err(error),
             Kind::Difference | Kind::NotFound => {
@@ -279,6 +281,7 @@ impl HolderSearch<'_> {
         let Some(archive) = archive else {
             return Ok(Candidate::Usable(None));
         };
+
         if self.newest.is_readable()
             && let Some(why) =
                 (self.misfit)(archive.last_definition(), self.newest.last_definition())?
@@ -290,6 +293,7 @@ impl HolderSearch<'_> {
         if self.check == HolderCheck::Summary {
             return Ok(Candidate::Usable(None));
         }
+
         let tenants = tenants.iter().map(|it| Tenant::named(it));
         let mut part = TenantsSuppliedByArchive::of(&archive, tenants.collect());
         if self.check == HolderCheck::Contents

@@ -49,13 +49,16 @@ pub fn prune(
             group.collection
         ));
     }
+
     let mut pruned = PrunedArchives::default();
     let is_unchanged = |it: &&Archived| !changed.contains(&it.entry.group());
+    // Differentials are deleted first, because a base must stay for as long as one of them needs it.
     let is_differential = |it: &&Archived| catalog::is_differential_archive_name(&it.entry.file);
     let (differentials, others): (Vec<&Archived>, Vec<&Archived>) = plan
         .deleted()
         .filter(is_unchanged)
         .partition(is_differential);
+
     let mut remove_all = |deleted: &[&Archived], bases: BTreeMap<&str, &str>| {
         let remove = |archived: &Archived| {
             session.stop.check()?;
@@ -79,6 +82,7 @@ pub fn prune(
         }
         outcome
     };
+
     let mut outcome = remove_all(&differentials, BTreeMap::new());
     if !others.is_empty() {
         // A differential may have stayed, or may have been made since the plan.
@@ -96,6 +100,7 @@ pub fn prune(
         });
         outcome = outcome.and(removed);
     }
+
     for name in &plan.leftovers {
         outcome = outcome.and_then(|()| {
             session.stop.check()?;
@@ -108,10 +113,12 @@ pub fn prune(
             }
         });
     }
+
     remove_from_catalogue(session, &storage, &pruned.deleted);
     if outcome.is_ok() {
         remove_obsolete_records(session, request, &storage);
     }
+
     match (outcome, pruned.deleted.len()) {
         (Ok(()), _) => Ok(pruned),
         (Err(error), 0) => Err(error.with_kept("no archive was deleted")),

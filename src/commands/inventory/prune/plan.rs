@@ -56,6 +56,7 @@ pub(crate) fn plan_single_archive_removal(
             .with_nothing_deleted()
             .with_hint(hint));
     }
+
     let file = stock
         .find_named_archive(session, wanted)?
         .entry
@@ -65,6 +66,7 @@ pub(crate) fn plan_single_archive_removal(
     let storage = stock.storage.clone();
     let mut listing = stock.take_listing();
     listing.relabel_alias_backups(&[]);
+
     let named = listing
         .archives
         .iter()
@@ -74,6 +76,7 @@ pub(crate) fn plan_single_archive_removal(
     listing
         .archives
         .retain(|it| it.entry.group() == named.entry.group());
+
     let is_replaced =
         !named.status().is_good() && listing.archives.iter().any(|it| it.status().is_good());
     let mut fates = fates_by_policy(
@@ -93,6 +96,7 @@ pub(crate) fn plan_single_archive_removal(
     }
     keep_needed_holders(&stock, &listing, &mut fates)?;
     let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
+
     let why = match verdicts
         .iter()
         .find(|it| it.archived == named)
@@ -312,7 +316,9 @@ fn decide_final_fates(
             *fate = Fate::Needed(needed);
         }
     }
+
     keep_locked_archives(storage, &archives, &mut fates, now)?;
+
     let deleted = archives
         .iter()
         .zip(&fates)
@@ -331,6 +337,7 @@ fn decide_final_fates(
             *fate = Fate::Needed(format!("the base of `{dependant}`"));
         }
     }
+
     let verdicts = archives.into_iter().zip(fates);
     Ok(verdicts
         .map(|(archived, fate)| Verdict { archived, fate })

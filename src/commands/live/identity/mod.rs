@@ -269,6 +269,7 @@ async fn identify_by_witnesses(
     } else {
         vec![String::new()]
     };
+
     // Over REST the state of each tenant takes a request, and the first witness usually matches. So the other tenants
     // are asked for only after it, in groups.
     let at_first = if client.has_grpc() { tenants.len() } else { 1 };
@@ -291,6 +292,8 @@ async fn identify_by_witnesses(
             }
         }
     }
+
+    // A node that has no index of the collection says that no object exists, which proves nothing about the witnesses.
     if asked > 0 {
         client.require_collection_index(name).await?;
     }

@@ -152,6 +152,7 @@ impl IndexCheck<'_> {
                 misses.extend(self.find_misses_on_node(node, &objects, expires).await?);
             }
             found.misses.extend(misses);
+
             for vector in &self.indexes.vectors {
                 let index = Index::Vector(vector.name.clone());
                 let lacking = objects
@@ -171,9 +172,11 @@ impl IndexCheck<'_> {
         if !found.misses.is_empty() {
             found.around.extend_from_slice(page);
         }
+
         if expires {
             return Ok(found);
         }
+
         let mut suspects = if are_suspects {
             page.iter().cloned().collect()
         } else {
@@ -187,6 +190,7 @@ impl IndexCheck<'_> {
         let unreachable =
             Box::pin(self.find_unreachable_in_tenant(suspects, &graphs, !are_suspects));
         found.misses.extend(unreachable.await?);
+
         found.absent = stored.absent;
         Ok(found)
     }
@@ -239,6 +243,7 @@ impl IndexCheck<'_> {
         let mut lacked = Vec::new();
         let no_value = Embedding::default();
         let mut not_by_id: BTreeSet<Key> = objects.iter().map(|it| it.key.clone()).collect();
+
         for vector in &self.indexes.vectors {
             let index = Index::Vector(vector.name.clone());
             let values = objects_with_searchable_values(objects, &index);
@@ -262,6 +267,7 @@ impl IndexCheck<'_> {
             };
             lacked.push((index, keys));
         }
+
         for property in &self.indexes.geo {
             let index = Index::Geo(property.clone());
             let keys = self
@@ -269,6 +275,7 @@ impl IndexCheck<'_> {
                 .await?;
             lacked.push((index, keys));
         }
+
         if expires {
             not_by_id = lacked.iter().flat_map(|(_, keys)| keys.clone()).collect();
         }
@@ -283,6 +290,7 @@ impl IndexCheck<'_> {
         } else {
             lacked.push((Index::Ids, hidden));
         }
+
         Ok(lacked
             .iter()
             .flat_map(|(index, keys)| build_misses_for_keys(objects, index, keys))
@@ -457,6 +465,7 @@ impl StoredObjectReader<'_> {
             self.allowance = self.allowance.saturating_sub(page.objects_read());
             return self.take_wanted_vectors(&page).map(Some);
         }
+
         let most = self
             .by_id
             .min(self.check.live.rate.max_objects_per_request());
@@ -478,6 +487,7 @@ impl StoredObjectReader<'_> {
                 tries.pause(error).await?;
             }
         };
+
         self.check
             .live
             .rate

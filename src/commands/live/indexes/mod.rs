@@ -353,6 +353,7 @@ impl<'a> IndexCheck<'a> {
                 let is_clean = found.misses.is_empty() && found.absent.is_empty();
                 return Ok((!is_clean).then_some(found));
             }
+
             self.checked.fetch_add(some.len() as u64, Ordering::Relaxed);
             let is_shown = !self.is_hidden.load(Ordering::Relaxed);
             if is_shown && !self.is_announced.load(Ordering::Relaxed) {
@@ -364,10 +365,13 @@ impl<'a> IndexCheck<'a> {
                 let (done, total) = *self.shown.lock();
                 self.session.reporter.notice(Notice::Counted(done, total));
             }
+
             let some = Vec::from_iter(some);
             let before = (found.misses.len(), found.absent.len(), found.around.len());
             let split = self.split_tenant_count();
             self.collect_search_misses(&some, false, &mut found).await?;
+            // If a graph has just turned out to be split, the objects that were checked in it before must be checked
+            // again.
             if self.split_tenant_count() > split {
                 found.misses.truncate(before.0);
                 found.absent.truncate(before.1);
@@ -375,6 +379,7 @@ impl<'a> IndexCheck<'a> {
                 found.without_vector.clear();
                 self.collect_search_misses(&some, false, &mut found).await?;
             }
+
             for (index, count) in found.without_vector.drain(..) {
                 *self.without_vector.lock().entry(index).or_default() += count;
             }
@@ -383,6 +388,7 @@ impl<'a> IndexCheck<'a> {
             {
                 on_found(&some)?;
             }
+
             let (objects, total) = {
                 let mut shown = self.shown.lock();
                 shown.0 += some.len() as u64;

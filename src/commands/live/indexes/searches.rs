@@ -101,6 +101,7 @@ impl IndexCheck<'_> {
         if is_vector && without_it(self.send_search_to_node(node, few).await?).is_none() {
             return Ok(true);
         }
+
         let many = IndexQuery {
             limit: IDS_PER_SEARCH as u32,
             with_distances: is_vector,
@@ -109,6 +110,7 @@ impl IndexCheck<'_> {
         let Some(others) = without_it(self.send_search_to_node(node, many).await?) else {
             return Ok(true);
         };
+
         let mut own = 0.0;
         if is_vector {
             let among = &key.id.spellings();
@@ -130,6 +132,7 @@ impl IndexCheck<'_> {
                 _ => return Ok(true),
             }
         }
+
         let tolerance = 1e-6 * f32::max(own.abs(), 1.0);
         let nearer = others.iter().filter(|it| it.distance <= own + tolerance);
         let twins = nearer.clone().filter(|it| it.distance >= own - tolerance);

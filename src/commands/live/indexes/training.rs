@@ -105,10 +105,12 @@ impl CompressionTrainer {
         let mut outcome = TrainingOutcome::default();
         let _unchanged = self.inactive.lock_tenant_activation().await;
         self.activate_paused_tenants().await?;
+
         let is_wanted = |it: &Tenant| source.is_trained(it) != Some(false);
         if only.is_some_and(|only| !only.iter().any(is_wanted)) {
             return Ok(outcome);
         }
+
         let shards = self.live.server_handle().shard_index_states(name).await?;
         let trained = self.trained_tenants(shards.as_deref());
         if trained.is_none() && matches!(filled, FillProgress::Earlier) {
@@ -116,10 +118,12 @@ impl CompressionTrainer {
             return Ok(outcome);
         }
         let trained = trained.unwrap_or_default();
+
         let open = &self.fetch_active_tenants(only, None).await? - &trained;
         let open = open.iter().filter(|it| is_wanted(it));
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.objects_for_full_training();
+
         let mut due = BTreeSet::new();
         for (tenant, objects) in self
             .count_objects_per_tenant(open.cloned().collect())
@@ -155,6 +159,7 @@ impl CompressionTrainer {
                 due.insert(tenant);
             }
         }
+
         if !due.is_empty() {
             let untrained = &self.fetch_active_tenants(None, shards.as_deref()).await? - &trained;
             let spared = Vec::from_iter(&untrained - &due);
@@ -219,6 +224,7 @@ impl CompressionTrainer {
         let policy = &self.live.policy;
         let doing = &format!("train the compression of `{name}`");
         self.session.reporter.event(&Event::Stage { doing });
+
         // An interrupted attempt may have requested the training already.
         if self
             .wait_for_training()
@@ -235,20 +241,24 @@ impl CompressionTrainer {
                 .map(|(tenant, _)| tenant)
                 .collect();
         }
+
         policy
             .run("check the collection", || {
                 self.guard.require_same_collection()
             })
             .await?;
+        // This precedes the pause, because after a crash only objects in active tenants can identify the collection.
         if !spared.is_empty() {
             self.ensure_due_tenant_witness(due).await?;
         }
+
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
         let pause = || Box::pin(paused::pause_tenants(&self.folder, client, name, &spared));
         let outcome = match policy.run("deactivate tenants", pause).await {
             Ok(()) => self.request_and_await_training(due).await,
             Err(error) => Err(error),
         };
+
         if outcome
             .as_ref()
             .is_err_and(|it| it.kind() == Kind::Exhausted)

@@ -161,6 +161,7 @@ async fn release_write_blocks(
             }
         }
     }
+
     if !due.is_empty() && drain::is_wait_pending(folder)? {
         drain::wait_before_unblocking_source(session, folder, client).await?;
         // A tenant may have been deactivated meanwhile, and a request for its shard would load it.
@@ -168,6 +169,7 @@ async fn release_write_blocks(
             *found_blocked = None;
         }
     }
+
     let mut tries = policy.tries("allow writes");
     let mut released = Vec::new();
     while !due.is_empty() {
@@ -186,6 +188,7 @@ async fn release_write_blocks(
             tries.pause(error).await?;
         }
     }
+
     for (block, note) in released {
         let is_part =
             |it: &&Obligation| blocked_writes::is_write_block(it) && it.place() == block.place();

@@ -96,6 +96,7 @@ impl InspectedSource {
             Some(time) if !incarnation.shards.is_empty() => Some(time),
             _ => session.server_handle(client).server_time().await?,
         };
+
         let mut tenants = Vec::new();
         let is_resumed = at_start.is_some();
         if found.definition.has_tenants()? {
@@ -111,6 +112,7 @@ impl InspectedSource {
                 tenant.status = TenantStatus::Cold;
             }
         }
+
         let TenantChoice {
             chosen,
             to_activate,
@@ -134,6 +136,7 @@ impl InspectedSource {
             &to_activate,
             reads.inactive == Inactive::Activate,
         );
+
         if is_resumed {
             policy
                 .run("list tenants", || {
@@ -147,6 +150,7 @@ impl InspectedSource {
             })
             .await?;
         lookup::warn_if_counting_by_listing(session, client);
+
         active.retain(|tenant| presence.is_active(tenant));
         let filled = Vec::from_iter(
             counts
@@ -162,6 +166,7 @@ impl InspectedSource {
             if filled.is_empty() { &active } else { &filled },
         )
         .await?;
+
         Ok(InspectedSource {
             incarnation,
             tenants,

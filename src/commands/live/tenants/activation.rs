@@ -290,6 +290,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             (Bounds::Keys { after, until }, _) => (after.as_ref(), until.as_ref()),
             _ => return Ok(part),
         };
+
         let mut ahead = self.remaining_lane_tenants(from, until);
         while let [first, rest @ ..] = ahead
             && let Some(obstacle) = self.presence.obstacle_to_reading_tenant(first)
@@ -311,6 +312,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         let Some(first) = ahead.first() else {
             return Ok(part);
         };
+
         let fits = |open: &[Tenant]| {
             open.contains(first) || !self.needs_activation(first) && open.last() > Some(first)
         };
@@ -322,6 +324,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
             }
         };
         let open = Box::pin(self.keep_or_replace_window(lane, fits, next)).await?;
+
         let is_in_the_way = |tenant: &Tenant, obstacle| {
             let is_closed = obstacle == TenantObstacle::Inactive && !open.contains(tenant);
             (is_closed || self.skips_tenant_with_obstacle(obstacle))

@@ -232,6 +232,7 @@ async fn tenants_written_by_others(
         Some(Activation { time, count: None })
     };
     let mut names = Vec::from_iter(tenants.keys().cloned());
+
     let state = folder.cached_state()?;
     let target = (0..)
         .zip(state.spec.identity.targets())
@@ -247,6 +248,7 @@ async fn tenants_written_by_others(
                 .tenants,
         );
     }
+
     let mut opened = None;
     if own.is_none() && OwnWritesFile::exists(folder, name)? {
         // The file of the job's own writes may be long, so it is read only if anybody has written.
@@ -261,6 +263,7 @@ async fn tenants_written_by_others(
     let Some(own) = own.or(opened.as_ref()) else {
         return Ok(Vec::new());
     };
+
     let watched = names.iter().filter_map(|tenant| {
         Some(TenantWriteCheck {
             tenant: Tenant::named(tenant),

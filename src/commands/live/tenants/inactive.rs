@@ -306,10 +306,12 @@ impl InactiveTenants {
         if wanted.is_empty() {
             return Ok(None);
         }
+
         let size = self.window_size();
         let room = self.acquire_activation_permits(&wanted, &size).await?;
         let mut activated = self.activated.lock().await;
         self.check_identity_if_due().await?;
+
         if activated.is_none() {
             *activated =
                 Some(self.tenants_job_left_active(&self.client.tenants(&self.name).await?)?);
@@ -323,6 +325,7 @@ impl InactiveTenants {
             let all: Vec<Tenant> = activated.keys().cloned().collect();
             self.deactivate_idle_under_lock(activated, &all).await?;
         }
+
         // A borrowed tenant is looked up each time, because applications and the end of a stage may deactivate it.
         wanted.retain(|tenant| {
             self.is_borrowed_tenant(tenant) || activated.get(tenant).is_none_or(|it| !it.is_certain)

@@ -97,6 +97,7 @@ async fn activate_recording_time_and_counts(
                 .map(|it| it.name),
         );
     }
+
     if inactive.len() < tenants.len() {
         let own = [
             tenants_to_deactivate(folder, client, name)?,
@@ -105,17 +106,20 @@ async fn activate_recording_time_and_counts(
         .concat();
         record_use_by_others(folder, name, tenants, &own)?;
     }
+
     let (_, owed) = split_off_created_tenants(folder, client, name, &inactive)?;
     let is_watched = !owed.is_empty() && job_only_reads_at_server(folder, client)?;
     let is_borrowed = !owed.is_empty() && borrowed::job_records_borrowed_tenants(folder, client)?;
     if is_watched {
         record_activation_times(folder, name, &inactive, time, &[])?;
     }
+    // Each activation is recorded before it is made, so that it can be undone after a crash.
     if is_borrowed {
         borrowed::record_tenants_as_borrowed(folder, name, &owed, time)?;
     } else if !owed.is_empty() {
         folder.save_obligation(&build_tenant_deactivation_obligation(client, name, owed))?;
     }
+
     change_status_skipping_deleted_tenants(
         client,
         name,
@@ -124,6 +128,7 @@ async fn activate_recording_time_and_counts(
         TenantStatus::Hot,
     )
     .await?;
+
     // The repair of a replica changes counts too, so they show writes only in a collection without replicas.
     if is_watched && client.replication(name).is_none() {
         let counts = object_counts_or_empty(client, name, &inactive).await;

@@ -133,9 +133,11 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
     if ExactKind::of(job) == ExactKind::Drill || SHARE.is_in(state) {
         return Ok(());
     }
+
     let listed = list_aliases_if_permitted(&session.context().policy, client).await?;
     let is_listed = listed.is_some();
     let aliases = listed.unwrap_or_default();
+
     let follows = CATCH_UP.is_in(state) || RecordedJob::of(state).kind() == ExactKind::Sync;
     let mut refusal = None;
     let mut at_risk = Vec::new();
@@ -151,6 +153,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 aliases.get(switch.alias.as_str()).map(String::as_str),
             )?;
         }
+
         let unseen = AliasToUnfinishedTarget {
             is_switch_alias: false,
             is_foreign: true,
@@ -163,6 +166,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         if unseen.could_lose_application_writes(action) {
             at_risk.push((name.clone(), unseen.action_deletes_target_data(action)));
         }
+
         for (alias, _) in aliases
             .iter()
             .filter(|(_, target)| *target == name.as_str())
@@ -180,6 +184,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
                 // Once the job has switched an alias, it expects the writes of applications and keeps them.
                 return Ok(());
             }
+
             let situation = AliasToUnfinishedTarget {
                 is_switch_alias: switch.is_some(),
                 is_foreign,
@@ -194,6 +199,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         }
     }
     refusal.map_or(Ok(()), Err)?;
+
     if is_listed {
         let names = Vec::from_iter(at_risk.iter().map(|(name, _)| name));
         let ask = || client.collections_with_hidden_aliases(&names);
@@ -201,6 +207,7 @@ pub(in crate::commands::receiver) async fn refuse_if_used_through_alias(
         let hidden = policy.run("check the permissions of the key", ask).await?;
         at_risk.retain(|(name, _)| hidden.contains(name));
     }
+
     for (name, deletes) in at_risk {
         let found = session.server_handle(client).collection(&name).await?;
         if matches!(found, Collection::Missing) {

@@ -120,6 +120,7 @@ impl TargetPlan {
         let alias = CollectionName::parse(alias)?;
         let address = client.address();
         let version = &self.version;
+
         let refuse = |kind, message: String, hint: &str| {
             Err(Error::new(kind, message)
                 .with_kept("nothing was changed")
@@ -138,6 +139,7 @@ impl TargetPlan {
                 "pass another name to --switch-alias",
             );
         }
+
         self.aliased = session.server_handle(client).alias_target(&alias).await?;
         let step = self
             .aliased
@@ -147,11 +149,13 @@ impl TargetPlan {
             });
         permissions::check_api_key_permissions(session, client, name.as_str(), &[Some(step)])
             .await?;
+
         if let Some(old) = &self.aliased {
             let cautions = locked_out_roles_warning(session, client, old, name).await?;
             self.cautions.extend(cautions);
             return Ok(Vec::new());
         }
+
         let (others, _) = session
             .server_handle(client)
             .visible_aliases(source)

@@ -146,10 +146,12 @@ impl ConflictResolver {
         let is_by_age = rules.on_conflict == ConflictPolicy::Newer;
         let ages =
             is_by_age.then(|| OriginalUpdateTimes::open(&target.session.state, &target.name));
+
         let spares = rules.on_conflict != ConflictPolicy::Overwrite
             || rules.retried_since.or(updated_until).is_some();
         let seen = || Versions::open(&super::seen_keys_path(&target.folder, target.member)?);
         let seen = spares.then(seen).transpose()?.map(Arc::new);
+
         let compared = super::compared_update_times_path(&target.folder, target.member)?;
         let planned = compared.with_extension("planned");
         let has_earlier_plans = planned.exists();
@@ -157,6 +159,7 @@ impl ConflictResolver {
         if scope != PassScope::Existing {
             existing = existing.with_listing(IdListing::new(target.session, Some(planned.clone())));
         }
+
         let state = target.folder.state()?;
         Ok(ConflictResolver {
             tenants: target.inactive.clone(),
@@ -235,6 +238,7 @@ impl ConflictResolver {
         let equal = self.find_still_equal_keys(pages).await?;
         let ours = self.hash_objects_not_known_equal(pages, &equal)?;
         let keys = Vec::from_iter(ours.keys().cloned());
+
         let began = Instant::now();
         let is_unread = self.scope == PassScope::Missing && !is_repeated;
         let own_writes = if self.knows_own_writes {
@@ -254,10 +258,12 @@ impl ConflictResolver {
                 .read_and_hash_scattered(&keys, equal.len())
                 .await?
         };
+
         let mut absent = keys;
         absent.retain(|key| !stored.contains_key(key));
         let mut decided = self.rejections_for_deleted_objects(&absent)?;
         absent.retain(|key| !decided.contains_key(key));
+
         let mut written = Vec::from_iter(absent.iter().map(|key| (key, &ours[key])));
         let mut doubted = Vec::new();
         let mut present = Vec::new();
@@ -275,6 +281,7 @@ impl ConflictResolver {
             if is_renewed || decision.is_overwrite() {
                 written.push((key, ours));
             }
+
             let may_be_ours = since.is_some_and(|since| theirs.times.updated >= since);
             let is_stored = matches!(
                 decision,
@@ -287,6 +294,7 @@ impl ConflictResolver {
             let is_equal = decision == ConflictDecision::AlreadyEqual;
             decided.insert(key.clone(), if is_equal { of_equal } else { decision });
         }
+
         if is_repeated && !self.has_earlier_plans {
             // A batch sets the creation time, so only these objects can come from the earlier attempt.
             let recent = stored.iter().filter(|(key, it)| {
@@ -295,8 +303,10 @@ impl ConflictResolver {
             self.planned
                 .add(recent.map(|(key, _)| (key.clone(), Version::Uncertain)))?;
         }
+        // A repeated batch finds the written objects equal, and needs this record to still count them as written.
         self.record_planned_writes(&absent, &stored, &decided)?;
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
+
         if let Some(ages) = &self.ages {
             ages.record_times_and_checksums(&written)?;
         }
@@ -305,6 +315,7 @@ impl ConflictResolver {
             Some(own) => own.record_write_start(&written)?,
             None => self.tenants.record_intended_writes(&written)?,
         }
+
         // The sink indexes the doubted objects again, and the adopted ones get references. Both change their update times.
         let adopted = decided
             .iter()
@@ -312,6 +323,7 @@ impl ConflictResolver {
         let touched = adopted.map(|(key, _)| key).chain(&doubted).cloned();
         self.tenants
             .record_intended_writes(&Vec::from_iter(touched))?;
+
         let updated = stored.into_iter().map(|(key, it)| (key, it.times.updated));
         Ok(BatchDecisions {
             resolver: self.clone(),
@@ -448,6 +460,7 @@ impl ConflictResolver {
         if self.scope == PassScope::Missing && !is_sent {
             return Ok(ConflictDecision::DeferToSecondPass);
         }
+
         let found = ours.compare_with_existing(theirs);
         let retried_since = self.rules.retried_since;
         let stamp = theirs.times.updated;
@@ -469,6 +482,7 @@ impl ConflictResolver {
             is_older: updated < ours.times.updated,
             has_other_values: ours.would_erase_target_only_values(theirs),
         };
+
         let refusal = || conflict_error(&self.existing.name, self.rules.words, 1, Some(key));
         let decision = policy::apply_conflict_policy(self.rules.on_conflict, found, past)
             .ok_or_else(refusal)?;
@@ -582,11 +596,13 @@ impl BatchDecisions {
                 .extend(resolver.rejections_for_deleted_tenants(keys));
             return Ok(());
         }
+
         let now = resolver.existing.read_update_times(keys).await?;
         let mut changed = keys.to_vec();
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
         let stored = resolver.existing.read_and_hash_objects(&changed).await?;
         let histories = resolver.look_up_object_histories(&stored)?;
+
         let mut state = self.state.lock();
         let mut spared = Vec::from_iter(resolver.rejections_for_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
@@ -607,6 +623,7 @@ impl BatchDecisions {
                 .into_iter()
                 .map(|key| (key, ConflictDecision::Reject(STAYS_DELETED))),
         );
+
         resolver
             .is_contended
             .fetch_or(!spared.is_empty(), Ordering::Relaxed);

@@ -274,6 +274,7 @@ mod tests {
             Version::Uncertain,
         ];
         file.add((left..).map(key).zip(records)).unwrap();
+
         let [plain, linked] = [false, true].map(|has_references| KeptObjects {
             file: Some(&file),
             began: 100,
@@ -286,6 +287,7 @@ mod tests {
             created: 5,
             updated: 5,
         };
+
         for (case, kept, id, created, updated, expected) in [
             ("older than the job", &plain, unknown, 10, 10, true),
             ("only updated since", &linked, unknown, 10, 150, true),

@@ -319,6 +319,7 @@ impl Sink for ConflictSink {
                 .await?;
             batch.batch = Some(self.build_batch_to_send(batch, Arc::new(decisions))?);
         }
+
         let Some(sent) = &mut batch.batch else {
             return Err(Error::new(Kind::Failed, "a batch was not prepared"));
         };
@@ -330,6 +331,7 @@ impl Sink for ConflictSink {
             applied.receipt.count += tally.count as u32;
             applied.receipt.accepted += tally.count as u32;
         }
+
         if let Some(decisions) = &batch.decisions {
             for (key, decision) in decisions.finalize_and_record_kept()? {
                 count_conflict_decision(&mut applied, key, decision);
@@ -344,6 +346,7 @@ impl Sink for ConflictSink {
             let written = || batch.keys.iter().filter(|key| !left.contains(key));
             applied.receipt.span = written().min().cloned().zip(written().max().cloned());
         }
+
         if !applied.left.is_empty()
             && let Some(on_left) = &self.on_unwritten
         {

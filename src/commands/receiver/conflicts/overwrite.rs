@@ -103,6 +103,7 @@ impl OverwriteSink {
                 .get(key)
                 .is_none_or(|it| *it == ConflictDecision::Overwrite)
         };
+
         let mut refused = BTreeSet::new();
         let receipt = &mut applied.receipt;
         applied.rejects.retain(|reject| {
@@ -119,6 +120,7 @@ impl OverwriteSink {
             refused.insert(reject.key.clone());
             false
         });
+
         let lacks_references = |key: &Key| {
             matches!(
                 decided.get(key),
@@ -201,6 +203,7 @@ impl Sink for OverwriteSink {
     async fn apply(&self, batch: &mut OverwriteBatch) -> Result<Applied> {
         let unprepared = || Error::new(Kind::Failed, "a batch has no page");
         let page = batch.page.as_ref().ok_or_else(unprepared)?;
+
         while let Some(step) = batch.steps.front_mut() {
             let (applied, next) = match step {
                 OverwriteStep::AwaitAppends(lists) => {
@@ -229,6 +232,7 @@ impl Sink for OverwriteSink {
                     (Some(applied), Vec::new())
                 }
             };
+
             batch.done += batch
                 .steps
                 .pop_front()
@@ -244,6 +248,7 @@ impl Sink for OverwriteSink {
                 (Some(_), None) => {}
             }
         }
+
         self.pending_references.remove(&page.keys)?;
         batch.applied.take().ok_or_else(unprepared)
     }

@@ -98,6 +98,7 @@ pub(in crate::commands) async fn write_pending_references(
         if ours.is_empty() || recreated.contains(&name) {
             continue;
         }
+
         let client = server.new_client(Role::Target)?;
         let policy = session.first_contact_retry_policy();
         check_server_address_unchanged(session, &state, &client)?;
@@ -106,6 +107,7 @@ pub(in crate::commands) async fn write_pending_references(
         let Collection::Found(definition) = found.await? else {
             continue;
         };
+
         let mut failed = ours.len();
         let marks = IdentityMarks::read(folder, &state, &name)?;
         let same = identify_collection_activating_tenants(&policy, &client, &name, &marks, folder);
@@ -126,6 +128,7 @@ pub(in crate::commands) async fn write_pending_references(
             ))
             .await?;
         }
+
         if failed < ours.len() {
             let objects = counted((ours.len() - failed) as u64, "object");
             let note = format!(
@@ -140,6 +143,7 @@ pub(in crate::commands) async fn write_pending_references(
                 counted(failed as u64, "object")
             ));
         }
+
         owed.remove(&Vec::from_iter(ours.into_keys()))?;
     }
     Ok(())

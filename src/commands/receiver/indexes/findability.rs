@@ -152,6 +152,7 @@ impl Target<'_> {
         let mut verdict = Verdict::Complete;
         let check = PrintedCommand::of(Verb::Check, &self.name).on_server(self.client.address());
         let check = format!("`{check}`");
+
         if !found.gaps.failures.is_empty() {
             verdict = Verdict::Incomplete;
         }
@@ -168,6 +169,7 @@ impl Target<'_> {
             ));
             verdict = Verdict::Different;
         }
+
         if found.cut_off > 0 {
             let cause = (found.duplicates > 0)
                 .then(|| format!("; {}", duplicate_vectors_message(found.duplicates)));
@@ -192,6 +194,7 @@ impl Target<'_> {
             notes.extend((count > 0).then(|| format!("{what}: {}", counted(count, "object"))));
         }
         notes.extend(self.rewritten_objects().note(found.mended)?);
+
         if let Some(queued) = found.queued {
             let count = if queued > 0 {
                 grouped(queued)
@@ -210,6 +213,7 @@ impl Target<'_> {
             );
             notes.push(note);
         }
+
         let gaps = found.gaps;
         notes.extend(
             gaps.failures

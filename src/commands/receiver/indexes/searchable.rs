@@ -223,6 +223,7 @@ impl<'a> MakeSearchableStage<'a> {
                 .await?;
             Box::pin(self.check.repair_interrupted_writes(reindexer, &doubted)).await?;
         }
+
         if SKIPS_INDEX_WAIT.of(&*target.folder.cached_state()?)? == Some(true) {
             self.check.flush_indexes(tenants).await?;
             if let Some(queued) = self.check.queued_vector_count(tenants).await? {
@@ -230,6 +231,7 @@ impl<'a> MakeSearchableStage<'a> {
                 return Ok(());
             }
         }
+
         Box::pin(self.await_replicas_or_reindex(tenants, is_flushed && doubted.is_empty())).await?;
         if reindexer.replica_outage_count() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
@@ -238,16 +240,19 @@ impl<'a> MakeSearchableStage<'a> {
             // In a later run of the stage, writes may be blocked, and the job only repeats those of applications.
             self.check.delay_next_search();
         }
+
         let before = self.result.clone();
         let progress = &target.session.policy.progress;
         let mut may_repeat = true;
         let mut rounds = RepairRounds::default();
         let done = self.done;
+
         // A repair can make other objects unreachable in a graph index, so only a round without repairs counts.
         for round in 0.. {
             let retries = progress.retries();
             let mended = self.result.mended;
             let refilled = self.refilled;
+
             self.result.unfindable.clone_from(&before.unfindable);
             self.result.cut_off = before.cut_off;
             self.done = done;
@@ -260,6 +265,7 @@ impl<'a> MakeSearchableStage<'a> {
                 }
                 doubt => doubt,
             };
+
             let split = self.check.split_tenant_count();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             if target.needs_search_check()? {
@@ -272,6 +278,7 @@ impl<'a> MakeSearchableStage<'a> {
                     left,
                 );
             }
+
             let is_stable = self.result.mended == mended;
             let is_last = self.check.split_tenant_count() == split
                 && (is_stable
@@ -291,6 +298,7 @@ impl<'a> MakeSearchableStage<'a> {
                 let note = format!("after each repair, other objects are {UNREACHED_BY_SEARCH}");
                 self.check.record_unchecked_part(note);
             }
+
             // A crash of the server between a change and its flush may undo the change.
             let may_be_undone = is_stable && is_changed && progress.retries() > retries;
             if is_last && !(may_be_undone && std::mem::take(&mut may_repeat)) {
@@ -405,6 +413,7 @@ impl<'a> MakeSearchableStage<'a> {
             )
             .await?;
         }
+
         let mut keys = WrittenKeysToSearchFor::new(written, tenants);
         let mut is_changed = false;
         keys.found = self.searched.last_found_keys(tenants);
@@ -412,6 +421,7 @@ impl<'a> MakeSearchableStage<'a> {
             self.done + keys.count_skipped_keys(written).await?,
             self.total,
         );
+
         loop {
             let check = &self.check;
             let searched = &mut self.searched;
@@ -427,10 +437,12 @@ impl<'a> MakeSearchableStage<'a> {
             else {
                 break;
             };
+
             self.searched.reset_for_tenants(tenants)?;
             Box::pin(self.repair_missed_objects(found, is_first)).await?;
             is_changed = true;
         }
+
         self.done += keys.seen;
         Ok(is_changed)
     }

@@ -33,6 +33,7 @@ impl Target<'_> {
         if self.objects_recorded_as_missing()?.count == 0 {
             absent.clear()?;
         }
+
         let mut restored = Ok(());
         let mut walks = progress.resume_tenant_walks(|missing: Vec<Key>| {
             if restored.is_ok() {
@@ -40,6 +41,7 @@ impl Target<'_> {
             }
         })?;
         restored?;
+
         for mut window in self.divide_tenants_into_windows().await? {
             window.retain(|tenant| {
                 walks
@@ -60,6 +62,7 @@ impl Target<'_> {
             };
             self.with_tenants_active(&window, Box::pin(list)).await?;
         }
+
         let mut result = self.read_search_check_result()?;
         let mut found = ObjectsMissingFromTarget::default();
         let mut keys = absent.reader_for_range(None, None);

@@ -130,6 +130,7 @@ impl TargetPlan {
                 .filter(|it| !existing.contains(it.as_str()));
             self.missing_tenants = missing.map(Tenant::to_string).collect();
         }
+
         needed.retain(|it| {
             it.status != TenantStatus::Hot && self.filled.contains(&Tenant::named(&it.name))
         });
@@ -150,6 +151,7 @@ impl TargetPlan {
         if needed.is_empty() {
             return Ok(());
         }
+
         let names = some_of(&Vec::from_iter(needed.iter().map(|it| it.name.as_str())));
         let mut text = format!(
             "inactive tenants of `{name}` are activated, and deactivated afterwards: {names}"
@@ -158,6 +160,7 @@ impl TargetPlan {
             text += "; a dry run cannot read them, so they are not in these numbers";
         }
         self.cautions.push(Caution::new("activation", text));
+
         let steps = [Some(StepNeedingPermission::ActivateTenants)];
         permissions::check_api_key_permissions(session, &self.client, name.as_str(), &steps).await
     }

@@ -241,6 +241,7 @@ impl TargetPlan {
         if !may_activate || session.is_dry_run {
             return identify_collection(&policy, client, name, marks).await;
         }
+
         let same =
             identify_collection_activating_tenants(&policy, client, name, marks, folder).await?;
         let (IsSameCollection::Unknown(doubt), Collection::Found(found)) =
@@ -253,6 +254,7 @@ impl TargetPlan {
         if !self.rules.merge || !LOCAL_START_TIME.is_in(&folder.state()?) {
             return Ok(same);
         }
+
         let was_empty = matches!(doubt, IdentityDoubt::NoMarks(_))
             && is_at_job_address(&folder.state()?, client);
         let live = self.existing_collection_handle(session, found);
@@ -266,6 +268,7 @@ impl TargetPlan {
                     && holds_only_unfinished_batches(&live, folder, self.member).await?
             }
         };
+
         if is_same && !was_empty {
             let mut marks = marks.clone();
             marks.witnesses.clear();
@@ -326,6 +329,7 @@ impl TargetPlan {
                 return Ok(Fate::Continues);
             }
         };
+
         let policy = session.context().policy;
         let is_claimed =
             CreatedCollection::find_creation_obligation(&folder.obligations()?, name).is_some();
@@ -349,6 +353,7 @@ impl TargetPlan {
                 "{verb} under another name, or delete the collection yourself"
             ))
         };
+
         if !has_committed && PLANNED.is_in(state) {
             if !self.rules.merge && !session.is_moved && !holds_nothing_of_others(found).await? {
                 return Err(of_others("holds"));
@@ -357,12 +362,14 @@ impl TargetPlan {
             marks.witnesses.clear();
             return marks.save(folder).map(|()| Fate::Continues);
         }
+
         // A restart would have to delete the collection, which is not the job's.
         if let (IsSameCollection::No(why), true) = (&same, is_claimed) {
             return Err(
                 cannot_continue_error(state, why).with_hint(hint_for_replaced_collection(state))
             );
         }
+
         match decide_whether_job_resumes(session, state, client, &same, has_committed)? {
             Resumption::AsItIs => {
                 Box::pin(self.renew_witnesses_of_merge(session, earlier, &same)).await?;

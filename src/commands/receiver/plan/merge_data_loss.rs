@@ -176,6 +176,7 @@ impl TargetPlan {
         let Some(found) = self.schema_to_merge_into() else {
             return Ok(());
         };
+
         let hasher = ContentHasher {
             others: rules.preserved_target_only_properties(&self.fitted.definition, found)?,
             hidden_vectors: &lacking - &found.computed_vectors()?,
@@ -191,6 +192,7 @@ impl TargetPlan {
         if lost.is_empty() {
             return Ok(());
         }
+
         if let Some(source) = source {
             let with_vectors = !hasher.hidden_vectors.is_empty();
             let has_loss = |_: &TargetObjectReader, _: &Page, stored: &StoredObjects| {
@@ -204,6 +206,7 @@ impl TargetPlan {
                 return Ok(());
             }
         }
+
         let lost = lost.join(", ");
         let or_new = rules.words.new_target_alternative;
         let message = format!(
@@ -325,15 +328,18 @@ impl TargetPlan {
             session,
             &format!("check what objects of `{name}` would lose"),
         );
+
         let active = live.fetch_active_tenants().await?;
         check_grpc_server_via_tenants(session, &self.client, name, &active).await?;
         let active = BTreeSet::from_iter(active);
+
         let listing = IdListing::new(session, None);
         listing.expect_ids(counts.clone());
         let existing =
             TargetObjectReader::new(live, hasher, with_vectors, None)?.with_listing(listing);
         let total = (!counts.is_empty()).then(|| counts.values().sum());
         let mut passed = 0;
+
         // The ids of a small page lie too far apart to be read as a range, so each would need requests of its own.
         let mut pages = Pages::new(
             &policy,

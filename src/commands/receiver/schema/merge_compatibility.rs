@@ -338,12 +338,15 @@ impl Target<'_> {
         if additions.is_empty() {
             return Ok(found);
         }
+
         self.session.warn(&format!(
             "collection `{}` lacks properties of {}, which are added: {}",
             self.name,
             self.rules.words.origin,
             additions.describe_names_and_types()
         ));
+
+        // The names are recorded before any property is added, so that a later attempt still checks their types.
         let mut noted = PROPERTIES_BEING_ADDED
             .of(&self.folder.state()?)?
             .unwrap_or_default();
@@ -357,6 +360,7 @@ impl Target<'_> {
             // If another client has added the property meanwhile, its type is checked below.
             self.client.add_property(&self.name, body).await?;
         }
+
         let Collection::Found(made) = self.client.collection(&self.name).await? else {
             return Err(self.concurrent_schema_change_error("was deleted"));
         };

@@ -110,6 +110,7 @@ impl Reshape {
                 }
             }
         }
+
         if !converted.is_empty() {
             all.push(Caution {
                 topic: Caution::CONVERTED,
@@ -121,6 +122,7 @@ impl Reshape {
             let text = format!("{} {verb} left out", dropped.join(", "));
             all.push(Caution::new(Caution::DROPPED, text));
         }
+
         all.extend(self.misspelt_property_warning(source)?);
         let known = source.vectors()?.named;
         let named = self
@@ -213,6 +215,7 @@ impl Reshape {
             return None;
         }
         let known = class["properties"].as_array()?;
+
         let mut by_name = serde_json::Map::new();
         for property in list.as_array().into_iter().flatten() {
             let name = property["name"].as_str()?;
@@ -226,6 +229,7 @@ impl Reshape {
                 by_name.insert(name.to_owned(), settings);
             }
         }
+
         let path = omitted.first()?;
         let with = |change: Value| {
             let mut names = path.rsplit('.');
@@ -236,6 +240,7 @@ impl Reshape {
             );
             json!({"properties": properties})
         };
+
         // One property has gone and one is new, so it was probably renamed.
         let is_new = |name: &&String| known.iter().all(|it| it["name"] != **name);
         let new = Vec::from_iter(by_name.keys().filter(is_new).cloned());
@@ -252,6 +257,7 @@ impl Reshape {
                 with(Value::Null)
             ));
         }
+
         let keep = if by_name.is_empty() {
             String::new()
         } else {

@@ -250,6 +250,7 @@ fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()>
                  `_id` and `_additional` are reserved",
             ));
         }
+
         // In Weaviate 1.39, names that differ only in case are distinct for nested properties, but not at the top
         // level.
         let folded = if within.is_empty() {
@@ -270,6 +271,7 @@ fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()>
                 )
             });
         }
+
         let Some(kind) = data_type_of_property(property) else {
             return Err(invalid_schema_error(
                 format!("in the {place}, `{path}` has no `dataType`"),
@@ -283,6 +285,7 @@ fn validate_property_list(list: &Value, within: &str, place: &str) -> Result<()>
                 },
             ));
         };
+
         validate_property_settings(&path, property, &kind, place)?;
         validate_property_list(&property["nestedProperties"], &format!("{path}."), place)?;
     }
@@ -323,6 +326,7 @@ fn validate_property_settings(
             ));
         }
     }
+
     for (name, value) in members_of(property) {
         if INVERTED_INDEX_SWITCHES.contains(&name.as_str())
             && !value.is_boolean()
@@ -334,6 +338,7 @@ fn validate_property_settings(
                 "write true or false, without quotes",
             ));
         }
+
         let is_off = value.is_null()
             || *value == false
             || *value == ""
@@ -349,6 +354,7 @@ fn validate_property_settings(
             ));
         }
     }
+
     if kind.data_type == DataType::Object && property["nestedProperties"][0].is_null() {
         let what = format!("the object `{path}` has no nested properties");
         let hint = "declare them in `nestedProperties`";
@@ -360,6 +366,7 @@ fn validate_property_settings(
             _ => invalid_schema_error(format!("in the {place}, {what}"), hint),
         });
     }
+
     if let Some(name) = property["tokenization"]
         .as_str()
         .filter(|it| !it.is_empty() && !TOKENIZATIONS.contains(it))

@@ -203,6 +203,7 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
 ) -> Result<Definition> {
     let old = Vectorizer::all_in_schema(source)?;
     let mut class = target.value()?;
+
     // A patch that names a new module for a named vector leaves the old one beside it.
     for it in &old {
         let modules = class.pointer_mut(&format!("/vectorConfig/{}/vectorizer", it.vector));
@@ -227,6 +228,7 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
             )?;
         }
     }
+
     let new = Vectorizer::all_in_schema(&Definition::parse(class.to_string())?)?;
     for it in &new {
         let replaces = |old: &&Vectorizer| old.vector == it.vector;
@@ -241,6 +243,7 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
         });
         inherit_settings_for_one_vectorizer(&mut class, it, earlier, &old)?;
     }
+
     for it in &old {
         let has_unnamed = new
             .iter()
@@ -253,6 +256,7 @@ pub(in crate::commands) fn inherit_vectorizer_settings(
                 .for_each(|property| remove_module_settings(property, &it.module));
         }
     }
+
     if class == target.value()? {
         return Ok(target.clone());
     }
@@ -275,6 +279,7 @@ fn inherit_settings_for_one_vectorizer(
     {
         return Ok(());
     }
+
     if let Some(earlier) = successor_of
         && new.module.starts_with("text2")
     {
@@ -285,6 +290,7 @@ fn inherit_settings_for_one_vectorizer(
             }
         }
     }
+
     let path = module_settings_path(&new.vector, &new.module);
     let has_list = !new.explicit_input_properties().is_empty()
         || path.iter().fold(&*class, |it, name| &it[*name])["properties"].is_array();
@@ -293,6 +299,7 @@ fn inherit_settings_for_one_vectorizer(
     let takes_list = earlier.is_none() && all.iter().any(|it| it.module == new.module);
     let mut read = new.vectorized_property_names();
     let mut withholds = false;
+
     for property in properties_mut(class) {
         let name = property["name"].as_str().unwrap_or_default().to_owned();
         // The patch may have changed the settings of the old module.
@@ -317,6 +324,7 @@ fn inherit_settings_for_one_vectorizer(
             None => !all.is_empty() && all.iter().all(skips),
         };
         let has_name = earlier.is_some_and(|old| is_on(old, "vectorizePropertyName"));
+
         // The server has added `"skip": false` for the old modules, so there it does not mean that the user asks for
         // the property.
         let is_default = all.iter().any(|it| {
@@ -325,6 +333,7 @@ fn inherit_settings_for_one_vectorizer(
         let is_asked_for = *new.module_setting_of_property(&name, "skip") == false && !is_default;
         let is_skipped = is_skipped && !is_asked_for && !has_list;
         withholds |= is_skipped && read.remove(&name);
+
         for (setting, is_inherited) in [("skip", is_skipped), ("vectorizePropertyName", has_name)] {
             let is_open =
                 setting == "skip" || new.module_setting_of_property(&name, setting).is_null();
@@ -337,6 +346,7 @@ fn inherit_settings_for_one_vectorizer(
             }
         }
     }
+
     if !takes_list || !withholds {
         return Ok(());
     }

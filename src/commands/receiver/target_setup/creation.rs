@@ -87,6 +87,7 @@ impl Target<'_> {
         self.session.reporter.event(&Event::Stage {
             doing: &format!("{verb} collection `{}`", self.name),
         });
+
         let made = match self.client.collection(&self.name).await? {
             Collection::Found(definition) => self.adopt_existing_collection(definition).await?,
             _ if self.rules.retried_since.is_some() => {
@@ -102,6 +103,7 @@ impl Target<'_> {
                 .load_existing_inactive_tenants(filled.clone())
                 .await?;
         }
+
         self.record_collection_identity(&made, &inactive & &filled)
             .await?;
         replicas::record_missing_replicas(self.session, &self.client, &self.folder)?;
@@ -111,6 +113,7 @@ impl Target<'_> {
             self.folder
                 .replace_obligations(&claim, Some(self.new_creation_obligation(shards)))?;
         }
+
         // Only a merge counts existing objects: those in the job's own collection come from an earlier attempt.
         let mut counts = Vec::new();
         if self.rules.merge {
@@ -119,6 +122,7 @@ impl Target<'_> {
             counts.retain(|(tenant, _)| !self.inactive.manages_tenant(tenant));
             lookup::warn_if_counting_by_listing(self.session, &self.client);
         }
+
         Ok(PreparedCollection {
             definition: made,
             before: counts.iter().map(|(_, count)| count).sum(),
@@ -278,6 +282,7 @@ impl Target<'_> {
         if !is_claimed || self.folder.state()?.tally.batches > 0 {
             return Ok(());
         }
+
         let is_maker = self.is_created_by_this_attempt.load(Ordering::Relaxed);
         let of_archive = refused.kind() == Kind::Incompatible;
         let is_own_and_empty = async || {
@@ -302,6 +307,7 @@ impl Target<'_> {
             };
             Ok(is_ours && self.count_objects_in_active_tenants(&found).await? == 0)
         };
+
         let policy = self.session.context().policy;
         if !policy.run("check the collection", is_own_and_empty).await? {
             return Ok(());
@@ -420,9 +426,11 @@ impl Target<'_> {
                 self.client.add_property(&self.name, property).await?;
             }
         }
+
         if let Some(update) = creation_requests_with_final_settings(asked)?.then_update {
             self.client.update(&self.name, &update).await?;
         }
+
         let Collection::Found(made) = self.client.collection(&self.name).await? else {
             return Err(Error::new(
                 Kind::TargetRefused,

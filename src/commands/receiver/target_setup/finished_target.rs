@@ -92,6 +92,7 @@ impl TargetPlan {
             return Ok(Some(why.to_owned()));
         };
         marks.may_gain_properties |= may_grow;
+
         let policy = session.context().policy;
         let mut same = identify_collection(&policy, client, name, &marks).await?;
         if matches!(same, IsSameCollection::Unknown(IdentityDoubt::Inactive(_))) {
@@ -106,6 +107,7 @@ impl TargetPlan {
             }
             IsSameCollection::Unknown(doubt) => return Ok(Some(doubt.to_string())),
         }
+
         let Some(left) = marks.left else {
             return Ok(Some("the job has no record of the counts".to_owned()));
         };

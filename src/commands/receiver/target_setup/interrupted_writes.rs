@@ -65,6 +65,7 @@ async fn reindex_interrupted_batches(
     if !RecordedJob::of(&state).is_at(client.address()) {
         return Ok(());
     }
+
     let Opened { job, ids, .. } = folder.open_store()?;
     let policy = session.first_contact_retry_policy();
     for (member, name) in (0..).zip(state.spec.identity.targets()) {
@@ -76,6 +77,7 @@ async fn reindex_interrupted_batches(
         if keys.is_empty() && lanes.iter().all(|it| it.seq == 0) {
             continue;
         }
+
         let name = CollectionName::parse(name)?;
         if recreated.contains(&name) {
             continue;
@@ -85,6 +87,7 @@ async fn reindex_interrupted_batches(
         let Collection::Found(definition) = found.await? else {
             continue;
         };
+
         let has_references = !definition.references()?.is_empty();
         if has_references && may_objects_lack_references(&job, &lanes) {
             let remedy = if RecordedJob::of(&state).kind().has_source_server() {
@@ -97,6 +100,7 @@ async fn reindex_interrupted_batches(
                  adds them, or names them if it has --on-conflict skip or newer"
             ));
         }
+
         let marks = IdentityMarks::read(folder, &state, &name)?;
         if keys.is_empty()
             || !identify_collection(&policy, &client, &name, &marks)
@@ -105,11 +109,13 @@ async fn reindex_interrupted_batches(
         {
             continue;
         }
+
         let live = CollectionHandle::new(session, &client, &name, &definition);
         let active = BTreeSet::from_iter(live.fetch_active_tenants().await?);
         let keys = Vec::from_iter(keys.into_iter().filter(|it| active.contains(&it.tenant)));
         let reindexer = reindexer_with_recorded_doubts(&client, folder, &definition)?;
         let check = IndexCheck::new(session, client.clone(), definition)?;
+
         // In a merge, the batch may include existing objects that the job has not written.
         let since = if state.spec.identity.merge {
             notes::job_start_millis(&state)? - SERVER_CLOCK_STEP_MS
@@ -124,6 +130,7 @@ async fn reindex_interrupted_batches(
             }
             own.record_write_start(&written)?;
         }
+
         let count = Box::pin(check.reindex_objects_without_checking(&reindexer, &written)).await?;
         if count > 0 {
             let objects = counted(count as u64, "object");

@@ -361,6 +361,7 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
         recreated = Box::pin(find_recreated_targets(server, &folder, state)).await;
         complete_interrupted_writes(session, server, &folder, &recreated).await?;
     }
+
     if indexes::has_nudges_to_undo(&folder)?
         || !folder.obligations()?.is_empty()
         || undo::has_tenant_changes_to_undo(&folder, state)?
@@ -383,15 +384,18 @@ pub(in crate::commands) async fn cancel_restore_or_copy(
                 session.emit_note(&note);
             }
         }
+
         // A collection that was never created, or was just deleted, has no settings to restore.
         let is_gone = |it: &&CreatedCollection| {
             remove_target || missing.contains(&it.name) && !it.marks.has_any_mark()
         };
         let gone = Vec::from_iter(all.iter().filter(is_gone).map(|it| &it.name));
         obligations::undo_changes_except_in(session, &folder, state, client, &gone).await?;
+
         // Tenants are deactivated last, because only active tenants identify a collection.
         undo::restore_tenant_states(session, client, &folder, state).await?;
     }
+
     if !remove_target {
         indexes::warn_of_unindexed_objects(session, &folder, &[missing, recreated].concat())?;
     }

@@ -83,6 +83,7 @@ impl Target<'_> {
             .rules
             .preserved_target_only_properties(&self.definition, &made.definition)?;
         let differs = self.rules.force_schema || !others.is_empty();
+
         let mut keys = file.reader_for_range(None, None);
         let mut ids = String::new();
         let mut count = 0;
@@ -108,6 +109,7 @@ impl Target<'_> {
                 commands.push(format!("`{merge}`"));
             }
         }
+
         if commands.len() > MAX_COMMANDS_IN_WARNING {
             commands.truncate(MAX_COMMANDS_IN_WARNING);
             commands.push("the same with the list of each other tenant".to_owned());

@@ -43,18 +43,21 @@ impl Target<'_> {
         self.session.reporter.event(&Event::Stage { doing });
         lookup::wait_for_shard_names(self.session, &self.client, &self.name, &self.definition)
             .await?;
+
         // Tenants that others have deactivated or deleted are skipped here; the job reports them elsewhere.
         let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut tenants: BTreeSet<Tenant> = active.into_iter().collect();
         if with_inactive {
             tenants.extend(inactive);
         }
+
         let progress = progress.with_steps_surviving_writes();
         progress.record_tenants_of_attempt(&tenants)?;
         let mut walk = progress.resume_key_walk(|(): ()| {})?;
         if walk.remaining_keys().is_none() {
             return Ok(());
         }
+
         let mut written = KeysAfter::after_key(walk.cursor(), written);
         let mut keys: Vec<Key> = Vec::new();
         let mut done = 0;
@@ -76,6 +79,7 @@ impl Target<'_> {
             tenants_in_group += usize::from(is_next_tenant || keys.is_empty());
             keys.push(key);
         }
+
         self.replicate_with_tenants_active(&keys).await?;
         walk.record_keys_done_through(None, &())
     }

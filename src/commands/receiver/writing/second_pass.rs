@@ -65,6 +65,7 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
     let mut sinks = Vec::new();
     let mut last = Vec::new();
     let mut has_vectorizer = false;
+
     for one in open {
         let target = one.sinks.target;
         let mut existing = None;
@@ -72,6 +73,7 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
         if !target.definition.centroids()?.vectors.is_empty() {
             last.push(target.member);
         }
+
         let own = &target.inactive;
         let referred = &target.referred;
         if one.overwrites {
@@ -89,9 +91,11 @@ pub(in crate::commands) async fn build_source_and_sink<S: Source>(
             referred,
         );
         let sink = SecondPassSink::<OverwriteSink>::new(references, existing, one.first_pass);
+
         sources.push((target.member, one.source));
         sinks.push((target.member, sink));
     }
+
     let ends = if sinks.iter().any(|(_, sink)| sink.existing.is_some()) {
         Ends::new(Group::of(sources), Group::of(sinks))
     } else {

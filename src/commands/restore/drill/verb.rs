@@ -117,6 +117,7 @@ impl Drill<'_> {
         summary.notes.clear();
         let recalls = require_stage_result(Stage::Search, facts.recalls.as_ref())?;
         let finished = self.restore.receiver.finished.lock();
+
         let mut results = Vec::new();
         let members = self.restore.receiver.members.iter().zip(&*finished);
         for (((member, restored), vectors), own) in members.zip(recalls).zip(&facts.restore.members)
@@ -125,6 +126,7 @@ impl Drill<'_> {
             let mut notes = restored.notes.clone();
             let tally = job.tally_of(member.number);
             let references = job.references.get(&member.number);
+
             // Refused objects make a restore merely incomplete, but they make a drill fail.
             if tally.rejected > 0 || references.is_some_and(|it| it.rejected > own.dangling) {
                 verdict = Verdict::Different;
@@ -141,6 +143,7 @@ impl Drill<'_> {
                     verdict = Verdict::Different;
                 }
             }
+
             let asked = &member.target.definition;
             let made = &own.result_of_create_stage()?.definition;
             notes.extend(describe_schema_changes(
@@ -148,6 +151,7 @@ impl Drill<'_> {
                 asked,
                 made,
             )?);
+
             let mark = DrillMark {
                 restore_seconds: facts.restore_seconds,
                 recall: vectors.iter().map(|it| it.recall).reduce(f64::min),
@@ -162,6 +166,7 @@ impl Drill<'_> {
                 vectors: vectors.clone(),
             });
         }
+
         Ok((results, summary))
     }
 

@@ -74,6 +74,7 @@ fn describe_mismatches(
 ) -> Result<Vec<String>> {
     let is_reshaped = !request.reshape.is_empty();
     let mut misfits: Vec<String> = Vec::new();
+
     let strange = &contents.strange_properties;
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let are_many = lacks_definition && strange.len() > FEW_COLUMNS;
@@ -98,12 +99,14 @@ fn describe_mismatches(
             "the schema also lacks `{name}`, from which the ids are derived"
         ));
     }
+
     for (what, some) in &contents.unfit_values {
         misfits.push(format!(
             "values have the wrong type for {what}: {}",
             some.describe_count_and_keys()
         ));
     }
+
     // A vector that the archived schema lacks, too, was not lost by a change of the schema. It is left out and not
     // refused.
     let archived = DeclaredPropertiesAndVectors::of(archive.last_definition())?;
@@ -120,6 +123,7 @@ fn describe_mismatches(
             some.describe_count_and_keys()
         ));
     }
+
     Ok(misfits)
 }
 
@@ -144,6 +148,7 @@ fn choose_mismatch_hint(
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let can_add =
         columns.is_some_and(|it| strange.keys().all(|name| it.undeclared.contains_key(name)));
+
     const SCHEMA: &[AdvisedOption] = &[AdvisedOption::Schema];
     const PATCH: &[AdvisedOption] = &[AdvisedOption::SchemaPatch];
     const BOTH: &[AdvisedOption] = &[AdvisedOption::Schema, AdvisedOption::SchemaPatch];
@@ -175,6 +180,7 @@ fn choose_mismatch_hint(
             "add them to the schema with --schema or --schema-patch",
         ),
     };
+
     let offers_force = there.is_some() && lacks_definition;
     let hint = if offers_force {
         qualify(hint)

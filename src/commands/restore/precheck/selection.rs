@@ -35,10 +35,12 @@ impl Precheck<'_> {
             None => creatable(self.definition)?.left_out,
             Some(_) => Vec::new(),
         };
+
         let mut expected = 0;
         let mut repeated_objects = 0;
         let mut tenants = Vec::new();
         let mut protected = AbsentColumns::default();
+
         if self.request.restores_objects(self.archive) {
             let there = self.fetch_merge_target_schema().await?;
             let contents = self.summarise_objects(there.as_ref()).await?;
@@ -49,6 +51,7 @@ impl Precheck<'_> {
             self.refuse_mismatches(contents, there.as_ref()).await?;
             protected = self.protected_columns(contents, there.as_ref())?;
             self.require_moved_tenant(contents)?;
+
             if self.session.is_dry_run {
                 for (some, reason) in contents.misfits.values() {
                     self.session.warn(&format!(
@@ -74,6 +77,7 @@ impl Precheck<'_> {
                 }
                 left_out.push(sentence);
             }
+
             self.check_and_select_tenants(contents, &mut selection)?;
             let of_target = self.recomputed_and_absent_vectors(contents, there.as_ref())?;
             selection.left_out.extend(of_target);
@@ -90,6 +94,7 @@ impl Precheck<'_> {
                     counted(some.count, "object")
                 ));
             }
+
             expected = selected_object_count(contents, &selection);
             let repeated = repeated_ids_in_selection(contents, &selection);
             match repeated_ids_sentence(&repeated) {
@@ -103,6 +108,7 @@ impl Precheck<'_> {
             repeated_objects = repeated.objects;
             tenants = id_counts_by_tenant(contents, &selection);
         }
+
         if retry.is_none() {
             let warning = empty_blob_hashes_warning(self.definition)?;
             if expected > 0 {
@@ -181,6 +187,7 @@ impl Precheck<'_> {
             stop,
         )
         .await?;
+
         if count == contents.count {
             let (options, other_way) = if self.request.replace {
                 (None, self.clear_then_replace_hint()?)
@@ -202,6 +209,7 @@ impl Precheck<'_> {
             )
             .advising(options.as_slice()));
         }
+
         // A real run prints each of a few objects when it rejects them.
         if self.session.is_dry_run || count > FEW_MISFITS {
             words.iter().for_each(|odd| self.session.warn(odd));
@@ -367,11 +375,13 @@ pub(in crate::commands::restore) fn build_archive_selection(
         // The tenants of a foreign document are known only after reading it.
         None
     };
+
     let left_out_properties = if request.skip_references {
         reference_property_names(request, archive)?
     } else {
         BTreeSet::new()
     };
+
     let lacks_definition = archive.foreign().is_some_and(|it| it.lacks_definition);
     let described = if !lacks_definition {
         archive.last_definition()

@@ -98,6 +98,7 @@ pub(super) async fn summary_from_objects(
     let mut repeats = (!archive.is_ours())
         .then(|| RepeatFinder::for_object_count(archive.object_count(), measure.state))
         .transpose()?;
+
     let mut all = Contents::default();
     let mut ids = BTreeSet::new();
     let mut new_ids = Vec::new();
@@ -108,6 +109,7 @@ pub(super) async fn summary_from_objects(
     let progress = measure.open_object_scan_progress(archive)?;
     let mut scan = ArchiveScan::resume(measure.policy, &source, &progress, add)?;
     stop(scan.objects_read())?;
+
     while let Some(page) = scan.next().await? {
         page.objects.walk(&mut reader)?;
         if let Some(repeats) = &mut repeats {
@@ -119,12 +121,14 @@ pub(super) async fn summary_from_objects(
             new_ids.extend(read.filter(|id| ids.insert(*id)));
         }
         unreadable.for_each(|key| reader.found.count_object(&key.tenant));
+
         if scan.is_step_due() {
             scan.record_step(&(&reader.found, std::mem::take(&mut new_ids)))?;
             all.merge(std::mem::take(&mut reader.found));
         }
         stop(scan.objects_read())?;
     }
+
     if let Some(repeats) = repeats {
         let passed = scan.objects_read();
         let (repeated, keys) = repeats.into_repeated_ids(|| stop(passed))?;
@@ -320,6 +324,7 @@ mod tests {
             .replace(r#""name":"title""#, r#""name":"other""#);
         let without_title = Definition::parse(text).unwrap();
         let recorded = StageProgress::for_collection(&job, "Article", "check");
+
         // The second schema must not get the findings of the first.
         for definition in [without_title, without_z] {
             let measure = CheckCriteria {
@@ -336,6 +341,7 @@ mod tests {
                 .await
                 .unwrap();
             assert!(whole.strange_vectors["z"].count > 10 && !whole.unfit_values.is_empty());
+
             let measure = CheckCriteria {
                 progress: &recorded,
                 ..measure
@@ -356,6 +362,7 @@ mod tests {
                     break found;
                 }
             };
+
             assert!(attempts > 10);
             assert_eq!(essence(&resumed), essence(&whole));
             let without_lengths = |contents| {

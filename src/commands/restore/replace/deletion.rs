@@ -43,6 +43,7 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     let Some((first, _)) = &next else {
         return Ok(DeletionOutcome::default());
     };
+
     let mut deletion = Deletion {
         target,
         live: target.collection_handle(made),
@@ -52,14 +53,17 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     };
     let doing = "delete the objects that the archive lacks";
     target.session.reporter.event(&Event::Stage { doing });
+
     target.guard.require_same_collection().await?;
     let tenant = [first.tenant.clone()];
     target
         .with_tenants_active(&tenant, target.confirm_same_grpc_server())
         .await?;
+
     // Only tenants that stay active may give witnesses.
     target.deactivate_and_list_inactive_tenants().await?;
     deletion.record_surviving_witnesses(&surplus).await?;
+
     let mut counter =
         ProgressCounter::start(target.session, doing, surplus.count().await? as usize);
     while let Some((key, version)) = next {
@@ -161,6 +165,7 @@ impl Deletion<'_> {
             self.live.rate.limit_page_budget(PAGE),
         );
         let mut pages = pages.without_reading_ahead();
+
         while let Some(mut page) = pages.next().await? {
             self.target.session.stop.check()?;
             let mut listed = BTreeMap::from_iter(page.times()?);
@@ -169,6 +174,7 @@ impl Deletion<'_> {
                     .drain(..)
                     .map(|it| (it.key, Times::default())),
             );
+
             let mut gone = Vec::new();
             let mut last_update = 0;
             let before = open.len();
@@ -189,12 +195,14 @@ impl Deletion<'_> {
                     Some(_) => self.done.changed += 1,
                 }
             }
+
             let rate = self.live.rate.clone();
             let permit = rate
                 .acquire_write_permit(Amount::from(&page), &self.live.policy.stop)
                 .await?;
             gone.extend(self.delete_page_objects(&page, last_update).await?);
             drop(permit);
+
             self.done.gone += gone.len() as u64;
             self.target
                 .ensure_replicas_agree(gone, ObjectChangeKind::Deleted)

@@ -320,6 +320,7 @@ impl ArchivePlan {
                 ),
             );
         }
+
         let inactive = BTreeSet::from_iter(inactive.iter().map(Tenant::as_str));
         let mut were_active = Vec::new();
         for tenant in self.archive.tenants() {
@@ -339,6 +340,7 @@ impl ArchivePlan {
                 ),
             );
         }
+
         let later = MissingProperties::between_schemas(found, &self.target.wanted.definition)?;
         if !later.is_empty() {
             let names = later.describe_names_and_types();
@@ -349,6 +351,7 @@ impl ArchivePlan {
                 ),
             );
         }
+
         if self
             .archive
             .replica_read_guarantee()

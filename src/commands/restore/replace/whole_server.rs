@@ -25,6 +25,7 @@ impl OpenedArchives {
             .plan_targets()
             .await?;
         warn_of_items_beyond_backup(session, &group, excluded).await?;
+
         let mut errors = Vec::new();
         let mut collections = Vec::new();
         for (place, planned) in group.iter().enumerate() {
@@ -48,6 +49,7 @@ impl OpenedArchives {
                         ));
                 }
             }
+
             collections.push((&target.name, referred));
             match checked {
                 Err(error) if matches!(error.kind(), Kind::Usage | Kind::Incompatible) => {
@@ -56,6 +58,7 @@ impl OpenedArchives {
                 checked => checked?,
             }
         }
+
         // A replace deletes objects, so it can break references in both directions.
         let held = Vec::from_iter(errors.iter().map(|(place, _)| *place));
         for Reached {
@@ -78,6 +81,7 @@ impl OpenedArchives {
                 error.with_hint(format!("it follows once you have decided about `{cause}`")),
             ));
         }
+
         let places = BTreeSet::from_iter(errors.iter().map(|(place, _)| *place));
         // The last error becomes that of the command, so the order is reversed to end with a cause and not with a
         // consequence.
@@ -111,6 +115,7 @@ async fn warn_of_items_beyond_backup(
                 || planned.archive.header().collection.as_str() == name
         })
     };
+
     for definition in policy
         .run("list collections", || first.client.collections())
         .await?
@@ -118,6 +123,7 @@ async fn warn_of_items_beyond_backup(
         collections.push(definition.name()?.to_string());
     }
     collections.retain(|it| !is_excluded(it) && archive_of(it).is_none());
+
     if version_supports_aliases(&first.version) {
         for (alias, name) in visible_aliases(&policy, &first.client).await? {
             let has_it = |it: &ArchivePlan| it.archive.aliases().contains(&alias);
@@ -132,6 +138,7 @@ async fn warn_of_items_beyond_backup(
             }
         }
     }
+
     for (what, names) in [("collections", collections), ("aliases", aliases)] {
         if !names.is_empty() {
             session.warn(&format!(

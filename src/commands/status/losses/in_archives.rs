@@ -80,6 +80,7 @@ impl StatusContext<'_> {
                 .filter(|it| it.is_included_in_restore() || self.archives_show_unaccepted_loss(it))
                 .map(|it| it.collection),
         );
+
         let mut found = Vec::new();
         let mut seen = BTreeSet::new();
         for loss in holdings.losses.losses_protected_from_prune() {
@@ -96,6 +97,7 @@ impl StatusContext<'_> {
             {
                 continue;
             }
+
             let until = holdings.archives[loss.proof].finished;
             let is_on_server = self.server.is_none_or(|it| {
                 it.has_collection_or_alias(name) || it.has_collection_or_alias(&later.collection)
@@ -161,6 +163,7 @@ impl StatusContext<'_> {
         } else {
             vec![loss]
         };
+
         let problem = |steps: &str| {
             let name = &loss.name;
             let objects = &loss.objects;
@@ -175,6 +178,7 @@ impl StatusContext<'_> {
         {
             return problem(&format!("the rest of the fix for `{}`", last.name));
         }
+
         let accept = accept_loss_command(storage, linked.iter().map(|it| &it.shrinkage.earlier));
         let archives = if linked.len() > 1 {
             "those archives"
@@ -182,6 +186,7 @@ impl StatusContext<'_> {
             "that archive"
         };
         let accept = format!("`{accept}`, which lets retention delete {archives}");
+
         // Once a loss is accepted, a restore takes the newest archive without a warning. If that archive is still small,
         // a new backup must come first.
         let size = |at: usize| self.choice.holdings.point_size(at);

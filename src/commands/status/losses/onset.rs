@@ -27,6 +27,7 @@ impl StatusContext<'_> {
         };
         let stock = &overview.stock;
         let holdings = self.choice.holdings;
+
         let mut archived = self.unaccepted_losses_between_archives();
         archived.retain(|it| it.is_on_server && it.objects.unexplained > 0);
         let mut live = self.selected_collections_with_usable_archive();
@@ -36,6 +37,7 @@ impl StatusContext<'_> {
         if places.is_empty() {
             return Vec::new();
         }
+
         let references = self.known_references();
         let repaired = self.points_after_repair(&places, &references);
         let mut shrunk = TenantsByArchive::new();
@@ -53,6 +55,7 @@ impl StatusContext<'_> {
                 continue;
             };
             length = length.max(onset.length);
+
             let wanted = tenants.keys().map(|it| TenantHash::from_name(it));
             let lists = |at| stock.read_tenants_with_key(at);
             if places.contains(&place) {
@@ -71,6 +74,7 @@ impl StatusContext<'_> {
                 Ok(None) | Err(_) => drop(hidden.insert(entry.collection.as_str(), place)),
             }
         }
+
         let time = format_rough_duration(length);
         let note = |tenants, fact, condition| {
             let merges = self.onset_merges(tenants, &repaired, &references);

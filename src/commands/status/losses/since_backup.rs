@@ -71,6 +71,7 @@ impl<'a> StatusContext<'a> {
                 .copied()
                 .filter(|it| it.chosen.absence.is_none()),
         );
+
         if self.is_server_wiped(server, &there, &lost) {
             let names = Vec::from_iter(lost.iter().chain(&there).map(|it| it.name));
             let finding = self.wiped_server_problem(server, &names, there.is_empty());
@@ -79,6 +80,7 @@ impl<'a> StatusContext<'a> {
                 names.into_iter().map(str::to_owned).collect(),
             );
         }
+
         let is_large = there.is_empty() || self.is_server_half_lost(server, &there, &lost);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
         missing.retain(|it| !self.archives_show_unaccepted_loss(it.chosen));
@@ -110,6 +112,7 @@ impl<'a> StatusContext<'a> {
         if !routine.is_empty() {
             findings.push(self.missing_collections_note(&routine));
         }
+
         let mut to_restore = BTreeSet::from_iter(wanted.into_iter().map(str::to_owned));
         for it in there {
             let name = it.name;

@@ -90,6 +90,7 @@ pub(super) async fn inspect_collection(
 ) -> Result<InspectedEnd> {
     let found = lookup::find_collection_and_connect_grpc(session, &client, name).await?;
     let now = lookup::wait_for_shard_names(session, &client, name, &found.definition).await?;
+
     let states = if found.definition.has_tenants()? {
         Some(session.server_handle(&client).tenants(name).await?)
     } else {
@@ -106,6 +107,7 @@ pub(super) async fn inspect_collection(
         Some(_) => None,
     };
     lookup::warn_if_counting_by_listing(session, &client);
+
     let aliases = match session.server_handle(&client).aliases(name).await {
         Ok(aliases) => {
             let sees = session.server_handle(&client).sees_aliases(name).await?;
@@ -115,13 +117,16 @@ pub(super) async fn inspect_collection(
         Err(error) if error.kind() == Kind::Unauthorised => None,
         Err(error) => return Err(error),
     };
+
     let (active, inactive) = split_active_from_inactive(states.as_deref());
     lookup::check_grpc_server_via_tenants(session, &client, name, &active).await?;
+
     let handle = CollectionHandle::new(session, &client, name, &found.definition);
     let mut marks = IdentityMarks::from_shard_names(now.shards);
     if marks.relies_on_witnesses() {
         marks.add_witnesses(read_witnesses_across_tenants(&handle, &active).await?);
     }
+
     Ok(InspectedEnd {
         title: format!("`{name}` at {}", client.address()),
         definition: found.definition,

@@ -442,11 +442,13 @@ impl Live {
         let mut active: Vec<Tenant> = self.tenants_in_scope(&self.tenants, scope).collect();
         active.retain(|tenant| ranges.iter().any(|it| it.has_keys_left_in_tenant(tenant)));
         let all: Vec<Tenant> = active.iter().chain(&inactive).cloned().collect();
+
         let counts = self.count_objects_per_tenant(policy, &active).await?;
         let mut of_tenants = key_ranges_by_tenants(&counts);
         if let [range] = ranges {
             clamp_lanes_to_range(&mut of_tenants, range);
         }
+
         let fields = Fields::properties_and_optional_vectors(!scope.selection.without_vectors);
         let source = self
             .handle
@@ -462,6 +464,7 @@ impl Live {
         else {
             return Ok(self.open_feed_per_range(source, ranges, of_tenants, Feed::Live));
         };
+
         let mut source = ActivatingSource::new(source, &self.handle, folder, &all, &inactive)
             .with_window_visitor(visitor.clone())
             .with_earlier_read_counts(&listed.counts);

@@ -152,11 +152,13 @@ mod tests {
             };
             ranges.iter().map(within).collect()
         };
+
         let usual = Tuning::default;
         assert_eq!(cuts(1_000, usual()), [5, 5, 5, 5]);
         assert_eq!(cuts(200, usual()), [10, 10]);
         assert_eq!(cuts(199, usual()), [20]);
         assert_eq!(cuts(u64::MAX, usual()), [5, 5, 5, 5]);
+
         let workers = Some(2);
         let max_memory = 40 << 20;
         let objects_per_second = Some(5.0);

@@ -89,6 +89,7 @@ impl Scope {
         };
         let other = other.archive();
         let options = &archive.header().options;
+
         if let Some(selected) = archive.selected_tenants() {
             if other.and_then(Archive::selected_tenants) != Some(selected) {
                 self.add_uncompared_part(format!(
@@ -99,6 +100,7 @@ impl Scope {
             }
             self.selection.narrow(selected);
         }
+
         let others = other.map(|other| &other.header().options);
         if let Some(filter) = &options.filter
             && others.and_then(|other| other.filter.as_ref()) != Some(filter)
@@ -115,6 +117,7 @@ impl Scope {
                 seen.title
             ));
         }
+
         if !options.properties.is_empty() {
             if others.is_none_or(|other| other.properties != options.properties) {
                 self.add_uncompared_part(format!(
@@ -127,6 +130,7 @@ impl Scope {
             let names = options.properties.iter().filter(is_common);
             self.selection.properties = Some(names.cloned().collect());
         }
+
         let skipped = archive.skipped_tenants();
         if !skipped.is_empty() {
             self.add_uncompared_part(format!(
@@ -136,12 +140,14 @@ impl Scope {
             ));
             Arc::make_mut(&mut self.without).extend(skipped.into_iter().cloned());
         }
+
         if !options.vectors {
             self.selection.without_vectors = true;
             if other.is_none_or(|other| other.header().options.vectors) {
                 self.add_uncompared_part(format!("vectors, which are not in {}", seen.title));
             }
         }
+
         if archive.header().contents == Contents::SchemaOnly {
             self.objects = false;
             self.add_uncompared_part(format!("objects, which are not in {}", seen.title));

@@ -282,6 +282,7 @@ impl StandbyUpdater<'_> {
         let standby = &self.standby;
         let comparison = &self.copier.comparison;
         self.member.session.stop.check()?;
+
         let page = comparison
             .source
             .read_objects_tolerating_unreadable(keys)
@@ -292,6 +293,7 @@ impl StandbyUpdater<'_> {
             .await?;
         let dangling = self.record_dangling_reference_keys(&ours, &theirs).await?;
         ours.retain(|key, _| !dangling.contains(key));
+
         let mut rejects = page.unreadable.clone();
         rejects.extend(
             self.write_differing_objects(page, &ours, &theirs, referred)
@@ -299,6 +301,7 @@ impl StandbyUpdater<'_> {
         );
         let failed: BTreeMap<Key, String> =
             rejects.into_iter().map(|it| (it.key, it.reason)).collect();
+
         // Mark the failed objects as uncertain, or the next sync would trust the version that an earlier one has
         // recorded.
         if !failed.is_empty() {
@@ -314,6 +317,7 @@ impl StandbyUpdater<'_> {
             let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
             standby.record.source.add(versions)?;
         }
+
         let is_in_source = |key: &Key| {
             ours.contains_key(key) || failed.contains_key(key) || dangling.contains(key)
         };
@@ -384,6 +388,7 @@ impl StandbyUpdater<'_> {
         referred: ReferredObjects,
     ) -> Result<Vec<Reject>> {
         let target = &self.member.target;
+
         let mut differing = BTreeSet::new();
         let mut equal = Vec::new();
         let mut intents = Vec::new();
@@ -402,6 +407,7 @@ impl StandbyUpdater<'_> {
             } else {
                 continue;
             }
+
             intents.push((
                 key.clone(),
                 Version::Updated(content.checksum_without_references()),
@@ -410,9 +416,11 @@ impl StandbyUpdater<'_> {
         if intents.is_empty() {
             return Ok(Vec::new());
         }
+
         let mut sorted: Vec<Key> = intents.iter().map(|(key, _)| key.clone()).collect();
         sorted.sort();
         let record = &self.standby.record;
+        // Without shard names, a later sync recognises a restored source by the contents that were overwritten here.
         if record.about.source_shards.is_empty() {
             let replaced = theirs.iter().filter(|(key, _)| differing.contains(*key));
             record.replaced.add(replaced.map(|(key, it)| {
@@ -422,7 +430,9 @@ impl StandbyUpdater<'_> {
                 )
             }))?;
         }
+        // The intents precede the writes, so that the sync after a kill does not take these writes for those of others.
         record.record_intents(intents)?;
+
         let mut rejects = Vec::new();
         if !differing.is_empty() {
             let selection = Arc::new(Selection {
@@ -441,6 +451,7 @@ impl StandbyUpdater<'_> {
                 .ensure_replicas_agree(equal, ObjectChangeKind::Written)
                 .await?;
         }
+
         let stored = self
             .standby
             .read_content_hashes(&self.copier.comparison, &sorted)

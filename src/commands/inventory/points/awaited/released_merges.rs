@@ -52,6 +52,7 @@ pub(super) fn legacy_awaited_tenants(
         let mut archives = stock.holdings.archives.iter();
         archives.position(|it| it.could_be_opened() && path.ends_with(&it.entry.file))
     };
+
     let mut found = Vec::new();
     for (nth, job) in restores.iter().enumerate() {
         let identity = &job.spec.identity;
@@ -69,6 +70,7 @@ pub(super) fn legacy_awaited_tenants(
                 let Some(holder) = place_of(path) else {
                     continue;
                 };
+
                 for later in later.clone() {
                     let is_restored = predicate_for_restored_tenants(jobs, later, target, path);
                     merge.tenants.retain(|it| !is_restored(it));
@@ -79,6 +81,7 @@ pub(super) fn legacy_awaited_tenants(
                     let left_out = stock.holdings.archives[*at].tenants.left_out.as_ref();
                     left_out.is_some_and(|it| it.is_superset(&tenants))
                 };
+
                 if !stock.holdings.archives[holder].is_accepted {
                     found.push(AwaitedTenants {
                         place: place_of(&restore.archive)

@@ -133,6 +133,7 @@ impl MakeSearchableStage<'_> {
         let check = &self.check;
         let reindexer = &self.target.indexing.reindexer;
         let policy = target.session.context().policy;
+
         let mut misses = check
             .confirm_misses(found.misses, OtherWriters::default())
             .await?;
@@ -142,6 +143,7 @@ impl MakeSearchableStage<'_> {
         let missed = keys_of_misses(&misses);
         let mut lost = found.absent;
         lost.retain(|_| !self.writer.copies_missing_objects_itself());
+
         policy
             .run("check the collection", || {
                 target.guard.require_same_collection()
@@ -176,6 +178,7 @@ impl MakeSearchableStage<'_> {
                 .reindex_until_found(reindexer, misses, is_first)
                 .await?;
         }
+
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
         let may_write = is_open && !target.rules.merge && self.is_unused_by_applications().await?;
@@ -194,6 +197,7 @@ impl MakeSearchableStage<'_> {
             lost.sort();
             misses = self.rewrite_unfindable_objects(&lost, &misses).await?;
         }
+
         cut_off.extend(misses.extract_if(.., |it| it.is_cut_off));
         let duplicates = cut_off.iter().map(|it| it.duplicates);
         self.result.duplicates = duplicates.fold(self.result.duplicates, usize::max);
