@@ -72,6 +72,7 @@ impl Proxy {
             .with_kept("nothing was sent")
             .with_hint(hint)
         };
+
         let value = value.trim();
         let with_scheme = if value.contains("://") {
             value.to_owned()
@@ -85,12 +86,14 @@ impl Proxy {
                 "use an HTTP proxy, or add the server's host to `NO_PROXY`",
             ));
         }
+
         let hint = "write http://HOST:PORT, or http://USER:PASSWORD@HOST:PORT";
         let mut url =
             Url::parse(&with_scheme).map_err(|_| wrong("is not the URL of a proxy", hint))?;
         if !matches!(url.scheme(), "http" | "https") || url.host_str().is_none() {
             return Err(wrong("is not the URL of an HTTP proxy", hint));
         }
+
         let user = match (url.username(), url.password()) {
             ("", None) => None,
             (user, password) => {
@@ -102,6 +105,7 @@ impl Proxy {
         if !is_bare {
             return Err(wrong("is not the URL of an HTTP proxy", hint));
         }
+
         url.set_path("");
         url.set_query(None);
         url.set_fragment(None);

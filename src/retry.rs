@@ -217,6 +217,7 @@ impl Tries<'_> {
         if let Some(next) = self.next.take() {
             next.fail();
         }
+
         let after = match error.reaction() {
             Reaction::Transient { after } | Reaction::TimedOut { after } => after,
             Reaction::Suspect => None,
@@ -225,6 +226,7 @@ impl Tries<'_> {
         if self.policy.stop.is_cancelled() {
             return Err(interrupted(error));
         }
+
         let stuck_since = self.policy.progress.last().max(self.began);
         let stuck_since = stuck_since.max(suspend::awake_since().unwrap_or(stuck_since));
         let left = match self.policy.patience {
@@ -234,6 +236,7 @@ impl Tries<'_> {
         if left.is_zero() {
             return Err(exhausted(error, self.count, self.began.elapsed()));
         }
+
         // Shortens the last delay, so that the last attempt happens when the time is up and not earlier.
         let delay = self.delay(after).min(left);
         let watch = self.policy.progress.watch.clone();
@@ -244,6 +247,7 @@ impl Tries<'_> {
             tries: self.count,
             delay,
         });
+
         tokio::select! {
             () = tokio::time::sleep(delay) => {}
             () = self.policy.stop.cancelled() => return Err(interrupted(error)),

@@ -318,6 +318,7 @@ impl Header {
         let found: Value = serde_json::from_str(metadata).unwrap_or(Value::Null);
         let text = |name: &str| found.get(name).and_then(Value::as_str);
         let number = |name: &str| found.get(name).and_then(Value::as_u64).unwrap_or(0);
+
         if let Some(version) = found
             .get("version")
             .filter(|it| it.as_str() != Some(VERSION))
@@ -327,6 +328,7 @@ impl Header {
                 unquoted(version)
             ));
         }
+
         let mut times = ["started", "timestamp"].into_iter().filter_map(text);
         let started = match times.next() {
             None => Timestamp::UNIX_EPOCH,
@@ -335,6 +337,7 @@ impl Header {
                 Timestamp::UNIX_EPOCH
             }),
         };
+
         let collection = definition.name()?;
         let is_other = |name: &&str| CollectionName::parse(name).ok().as_ref() != Some(&collection);
         if let Some(other) = text("collection").filter(is_other) {
@@ -342,11 +345,13 @@ impl Header {
                 "the metadata name collection `{other}`, the schema is of `{collection}`"
             ));
         }
+
         let contents = parse_contents(text("type")).unwrap_or_else(|_| {
             let name = text("type").unwrap_or_default();
             notes.push(format!("the type `{name}` of the document is unknown"));
             Contents::Full
         });
+
         let options = found.get("options").cloned().unwrap_or(Value::Null);
         Ok(Header {
             collection,

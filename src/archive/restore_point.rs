@@ -135,6 +135,7 @@ impl Archive {
         let Some(stored) = self.trailer() else {
             return Ok(self.clone());
         };
+
         let older = holders.iter().flat_map(TenantsSuppliedByArchive::tenants);
         let older = BTreeSet::from_iter(older.map(Tenant::to_string));
         let mut header = self.header().clone();
@@ -142,12 +143,14 @@ impl Archive {
             .options
             .skipped_tenants
             .retain(|it| !older.contains(it));
+
         let mut trailer = stored.clone();
         trailer.tenants.retain(|it| !older.contains(&it.name));
         let own = stored.integrity.tenants.iter().map(|it| it.tenant.clone());
         let own = own.filter(|it| !older.contains(it.as_str()));
         let mut parts = vec![TenantsSuppliedByArchive::of(self, own.collect())];
         parts.extend(holders);
+
         trailer
             .tenants
             .extend(older.into_iter().map(|name| TenantState {
@@ -157,6 +160,7 @@ impl Archive {
         trailer.tenants.sort_by(|one, two| one.name.cmp(&two.name));
         let places = merge_into_trailer(&mut trailer, &mut parts);
         header.object_count = trailer.object_count;
+
         let (storage, name) = self.place();
         let found = ArchiveContents {
             header,

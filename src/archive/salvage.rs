@@ -101,6 +101,7 @@ async fn copy_surviving_objects_and_publish(
             objects.add(taken).await?;
         }
     }
+
     let saved = objects.count();
     let lost = damaged.count_lost_objects(saved);
     let mut ending = damaged.ending(objects.tenants());
@@ -116,6 +117,7 @@ async fn copy_surviving_objects_and_publish(
         )),
         None => Some("the archive was salvaged, and any number of objects may be lost".to_owned()),
     });
+
     let doubts = *damaged.doubts.lock();
     unchecked += doubts.unchecked;
     if doubts.lost_changes > 0 {
@@ -130,6 +132,7 @@ async fn copy_surviving_objects_and_publish(
             counted(unchecked, "object")
         ));
     }
+
     let receipts: Vec<_> = objects.receipts().iter().collect();
     copy.seal(&receipts, &ending, true)?;
     Ok(Salvaged {
@@ -177,6 +180,7 @@ impl DamagedArchive {
         let features = head.as_ref().and_then(|head| head.features.clone());
         let encryption = features.and_then(|features| features.encryption);
         let secret = encryption.map(|it| ArchiveKeys::of(at, it)).transpose()?;
+
         let doubts = Arc::default();
         let opened = match head {
             // Its table of contents is of use even if files are missing.
@@ -197,10 +201,12 @@ impl DamagedArchive {
                 if error.kind() == Kind::Difference || error.kind() == Kind::Incompatible => {}
             Err(error) => return Err(error),
         }
+
         let unfinished = || {
             let found = find_unfinished(at)?.map(|(header, _)| header);
             found.ok_or_else(damaged_header_error)
         };
+
         if is_folder {
             let mut header = unfinished()?;
             if let Some(secret) = &secret {
@@ -220,6 +226,7 @@ impl DamagedArchive {
             let blocks = BlockSource::Folder(at.clone(), parts.into_iter());
             return DamagedArchive::without_trailer(header, blocks, secret);
         }
+
         let header = match read_document_header(&*at.storage, &at.key) {
             Ok(Some(opening)) => opening.header,
             // The fields that are written at the end may be damaged.

@@ -84,6 +84,7 @@ fn read_file(input: &[u8]) -> bool {
     ] {
         storage.put(key, input).unwrap();
     }
+
     let entries = cached(&storage).unwrap();
     judge(&entries);
     let _ = DELETED
@@ -94,6 +95,7 @@ fn read_file(input: &[u8]) -> bool {
         is_deletion_announced(&storage, "a", now),
         Verification::of(&storage, "a", "s"),
     );
+
     let run = RunFiles::list_all(&storage).unwrap()[0]
         .read_newest_record(&storage, |_| {})
         .unwrap();
@@ -104,6 +106,7 @@ fn read_file(input: &[u8]) -> bool {
         );
         run.clone().save(&storage).unwrap();
     }
+
     let is_drill = !DrillMark::read_marks_among_file_names(&storage, [DRILL])
         .unwrap()
         .is_empty();

@@ -110,6 +110,7 @@ pub(crate) fn find_latest_archive<'c, 'a>(
             "there is no archive of `{name}`"
         )));
     }
+
     let with_latest = known
         .iter()
         .flat_map(|&(choice, chosen)| Some((choice, chosen, chosen.newest?)));
@@ -125,6 +126,7 @@ pub(crate) fn find_latest_archive<'c, 'a>(
             "there is no complete archive of `{name}`"
         )));
     };
+
     let holdings = choice.holdings;
     let own = holdings.entry_of_archive(place);
     let others = found.iter().flat_map(|(_, other, _)| &other.archives);

@@ -183,16 +183,19 @@ impl Holdings {
         let mut search = TenantSearch::default();
         let mut deferred: BTreeMap<ArchiveRef, BTreeSet<TenantHash>> = BTreeMap::new();
         let mut ended_by: BTreeMap<TenantHash, Vec<usize>> = BTreeMap::new();
+
         let may_hold = |at: &usize| {
             is_candidate_for_tenant_holder(&self.archives[*at]) && counts(&self.archives[*at])
         };
         let possible = Vec::from_iter(history.iter().copied().filter(may_hold));
         let possible = Vec::from_iter(possible.iter().map(|at| self.entry_of_archive(*at)));
+
         for &place in history {
             let archive = &self.archives[place];
             for (_, tenants) in deferred.extract_if(.., |it, _| it.is_newer_than(&archive.entry)) {
                 search.add_wanted_tenants(tenants);
             }
+
             if may_hold(&place) && !(search.is_over() && ended_by.is_empty()) {
                 let shown = lists(place)?;
                 let shadowed = ended_by.extract_if(.., |it, _| shown.may_hold_tenant(it));
@@ -207,6 +210,7 @@ impl Holdings {
                     search.stop_searching_for(&met.held);
                 }
             }
+
             if !kept.contains(&place) {
                 continue;
             }
@@ -225,6 +229,7 @@ impl Holdings {
                 }
             }
         }
+
         Ok(parts)
     }
 

@@ -64,6 +64,7 @@ impl Timeline {
             .iter()
             .any(|it| !is_far_in_future(it.entry.timestamp, now));
         let is_ahead = |time| has_present && is_far_in_future(time, now);
+
         let mut placed = Vec::from_iter(
             archives
                 .iter()
@@ -79,6 +80,7 @@ impl Timeline {
         for (place, it) in placed.iter().enumerate() {
             it.run.inspect(|run| made[*run].push(place));
         }
+
         let mut clocks = HashMap::<&str, ServerRunTimes>::new();
         let mut starts = Vec::new();
         for (run, made) in runs.iter().zip(made) {
@@ -105,6 +107,7 @@ impl Timeline {
             clock.starts.push((start, starts.len()));
             starts.push(start);
         }
+
         for (DatedArchive { entry, .. }, it) in archives.iter().zip(&mut placed) {
             if it.run.is_none() && !is_ahead(entry.timestamp) {
                 let second = entry.timestamp.as_second();
@@ -116,6 +119,7 @@ impl Timeline {
                 it.follows = before.last().map(|(_, run)| *run);
             }
         }
+
         Timeline {
             archives: placed,
             runs: starts,

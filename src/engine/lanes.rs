@@ -17,6 +17,7 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
     let mut tasks = JoinSet::new();
     let mut failed: Option<Error> = None;
     let mut deadline = None;
+
     loop {
         while tasks.len() < shared.workers.load(Ordering::Relaxed) && !shared.halt.is_cancelled() {
             let Some(lane) = shared.lock_lane_queue().activate_next_lane() else {
@@ -31,6 +32,7 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
                 Ok(())
             });
         }
+
         tokio::select! {
             done = tasks.join_next() => match done {
                 None => break,
@@ -50,10 +52,12 @@ pub(super) async fn run_all_lanes<S: Source, K: Sink>(shared: Arc<PassState<S, K
             () = sleep_until_deadline(deadline), if deadline.is_some() => break,
         }
     }
+
     tasks.shutdown().await;
     // The caller may delete the job after an error, so wait until no reader uses it any more.
     shared.readers.close();
     shared.readers.wait().await;
+
     match failed {
         Some(error) => Err(error),
         None if shared.halt.is_cancelled() => Err(stop::interrupted_error()),

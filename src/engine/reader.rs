@@ -117,6 +117,7 @@ async fn read_page_with_retries<S: Source, K: Sink>(
     let mut tries = shared.context.policy.tries("read a page");
     let mut suspicion = Suspicion::default();
     let mut time_outs = TimeOuts::default();
+
     let (page, permit) = loop {
         let budget = shared.read_rate.limit_page_budget(Budget {
             prefetch_next,
@@ -126,6 +127,7 @@ async fn read_page_with_retries<S: Source, K: Sink>(
             .read_rate
             .acquire_read_permit(budget.objects as usize, &shared.halt)
             .await?;
+
         let began = Instant::now();
         let error = match shared.source.fetch(lane, cursor, budget).await {
             Ok(page) => {
@@ -134,9 +136,11 @@ async fn read_page_with_retries<S: Source, K: Sink>(
             }
             Err(error) => error,
         };
+
         if error.is_time_out() && time_outs.count() {
             size.record_time_out(budget.objects, began.elapsed());
         }
+
         let is_suspicious = suspicion.grows_certain(&error);
         if (error.reaction() == Reaction::TooLarge || is_suspicious)
             && size.try_halve_object_count()
@@ -158,12 +162,15 @@ async fn read_page_with_retries<S: Source, K: Sink>(
                 }
             }
         }
+
         tries.pause(error).await?;
     };
+
     shared.context.reporter.event(&Event::Fetched {
         lane: lane.id,
         objects: page.keys.len(),
     });
+
     let is_empty = page.objects_read() == 0 && page.unreadable.is_empty();
     if !page.is_last && is_empty && page.end == *cursor {
         return Err(Error::new(
@@ -174,6 +181,7 @@ async fn read_page_with_retries<S: Source, K: Sink>(
             ),
         ));
     }
+
     size.adapt_to_page(&page);
     shared.store_learned_page_size(size);
     permit.finish_read_and_throttle(&page, &shared.halt).await?;

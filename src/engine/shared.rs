@@ -112,13 +112,16 @@ impl<S: Source, K: Sink> PassState<S, K> {
             Some(far) if may_add => (far.max_workers().max(workers), size.for_distant_sink(far)),
             _ => (workers, size),
         };
+
         if page_size::is_limited_by_memory(&context.tuning) {
             context.reporter.event(&Event::Warning(
                 "using smaller pages to stay within --max-memory; this is slower",
             ));
         }
+
         let is_timed = K::NEEDS_INTENT && context.tuning.batch_size.is_none();
         let write_size = WriteSize::new(workers, if work.has_vectorizer { None } else { total });
+
         PassState {
             source,
             sink,

@@ -47,12 +47,14 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
     if let Some(intent) = lane.intent.clone() {
         repeat_intended_batch(&shared, &mut lane, &intent).await?;
     }
+
     let mut reader = Reader::start(&shared, &lane);
     let mut before = None;
     // The cursor that was reached, and the number of unselected objects that were read since the last batch.
     let mut reached = lane.cursor.clone();
     let mut unselected = 0;
     let mut limit = shared.new_batch_limit();
+
     loop {
         let mut batch = shared.sink.begin(&lane);
         let mut gathered = BatchInProgress::starting_at(reached.clone());
@@ -67,6 +69,7 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
                     Err(error) => break BatchEnd::Failed(error),
                 },
             };
+
             let appetite = shared.sink.append(&mut batch, &page)?;
             has_page = true;
             let is_last = page.is_last;
@@ -74,6 +77,7 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
             limit.count_page();
             shared.report_uncommitted_objects(page.keys.len());
             gathered.add_page(page);
+
             if is_last {
                 break BatchEnd::Drained;
             }
@@ -84,6 +88,8 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
                 break BatchEnd::Open;
             }
         };
+
+        // A batch is written only after the previous one is committed, so a crash leaves at most one in doubt.
         wait_for_commit(&mut before).await?;
         // Store what was read before the failure, because the network may be down for long.
         let is_overdue = limit.is_reached() && gathered.end != lane.cursor;
@@ -105,9 +111,11 @@ pub(super) async fn run_lane<S: Source, K: Sink>(
                 shared.report_references_progress(objects);
             }
         }
+
         if matches!(end, BatchEnd::Open) && !shared.halt.is_cancelled() {
             continue;
         }
+
         wait_for_commit(&mut before).await?;
         return match end {
             BatchEnd::Drained => shared.committer.commit(Step::Drained(lane.id).into()).await,
@@ -261,10 +269,12 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
     let mut is_repeated = lane.intent.is_some();
     // A batch can be divided only if its cursor is a key, because only then is there a cursor after each object.
     let is_divisible = !K::NEEDS_INTENT && matches!(gathered.end, Cursor::After(_));
+
     let applied = loop {
         if is_divisible && let Some(first) = shared.sink.piece(batch)? {
             return write_in_pieces(shared, lane, batch, first, gathered.end).await;
         }
+
         let amount = Amount {
             objects: gathered.keys.len(),
             bytes: gathered.bytes,
@@ -280,10 +290,12 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
         } else {
             None
         };
+
         let began = Instant::now();
         let retries = policy.progress.retries();
         let (outcome, stated) = server_time::measure(Box::pin(shared.sink.apply(batch))).await;
         drop(permit);
+
         // If the server does not state its processing time, the measured time counts only if it includes no wait for a
         // retry.
         let took = stated.or((policy.progress.retries() == retries).then(|| began.elapsed()));
@@ -293,6 +305,7 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
             size.lock()
                 .adapt_to_write_time(gathered.keys.len(), took.min(began.elapsed()));
         }
+
         let error = match outcome {
             Ok(applied) => break applied,
             Err(error) => error,
@@ -307,11 +320,13 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
         }
         tries.pause(error).await?;
     };
+
     shared.context.reporter.event(&Event::Applied {
         lane: lane.id,
         seq: lane.seq,
         took: gathered.began.elapsed(),
     });
+
     let mut receipt = applied.receipt;
     *shared.page_multiple.lock() = Some(gathered.bytes as f64 / receipt.bytes.max(1) as f64);
     receipt.written = gathered.written_objects_bitmap(&applied.rejects, &applied.left);
@@ -320,6 +335,7 @@ async fn write_and_submit_receipt<S: Source, K: Sink>(
     let step = Step::Committed(lane.id, Box::new(receipt), end.clone());
     let entry = Entry { step, keys };
     let submitted = shared.committer.submit(entry, applied.rejects)?;
+
     lane.seq += 1;
     lane.cursor = end;
     lane.intent = None;

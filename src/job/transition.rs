@@ -281,10 +281,12 @@ impl Job {
                 receipt.seq
             ));
         }
+
         lane.seq += 1;
         lane.objects += u64::from(receipt.written.count());
         lane.cursor = cursor;
         lane.intent = None;
+
         let pass = lane.pass;
         let member = lane.member;
         self.rejects_length = self.rejects_length.max(receipt.rejects_length);

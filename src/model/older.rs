@@ -85,6 +85,7 @@ fn translate(property: &mut Map<String, Value>, notes: &mut Vec<String>) {
         ));
         property.insert("name".to_owned(), json!(stored));
     }
+
     let data_type = property.get("dataType").and_then(|types| types.get(0));
     let data_type = data_type
         .and_then(Value::as_str)
@@ -110,11 +111,13 @@ fn translate(property: &mut Map<String, Value>, notes: &mut Vec<String>) {
         ));
         property.remove("tokenization");
     }
+
     if property.remove("cardinality").is_some() {
         notes.push(format!(
             "property `{stored}` has no `cardinality`: servers no longer know it"
         ));
     }
+
     if let Some(index) = property.remove("indexInverted") {
         notes.push(format!(
             "property `{stored}` has `indexFilterable` and `indexSearchable` instead of `indexInverted`"

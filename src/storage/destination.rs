@@ -44,6 +44,7 @@ impl Destination {
             })?,
             None => typed,
         };
+
         if path.is_empty() {
             return Err(invalid_location_error(
                 typed,
@@ -72,6 +73,7 @@ impl Destination {
             return Err(usage_error(message)
                 .with_hint("remove it; otherwise the address would name a local folder"));
         }
+
         if let Some(address) = parse_store_url(typed) {
             return Ok(Destination {
                 typed: typed.to_owned(),
@@ -84,6 +86,7 @@ impl Destination {
                 "write a path, or an address such as `s3://bucket/backups`; `./{scheme}` is a file or folder of that name"
             )));
         }
+
         Ok(Destination {
             typed: typed.to_owned(),
             path: PathBuf::from(path),

@@ -120,6 +120,7 @@ impl GrpcClient {
                 "use an address such as http://localhost:50051 or https://grpc.example.com:443",
             )
         };
+
         let origin: http::Uri = address
             .trim_end_matches('/')
             .parse()
@@ -129,6 +130,7 @@ impl GrpcClient {
                 "it needs http:// or https:// and a host".to_owned(),
             ));
         }
+
         let network = NetworkThread::start()?;
         let proxy = Proxy::on_the_way_to(address)?;
         let tunnel =
@@ -139,6 +141,7 @@ impl GrpcClient {
                 _ => None,
             };
         let socket = tunnel.as_ref().map(Tunnel::socket);
+
         Ok(GrpcClient {
             address: address.trim_end_matches('/').to_owned(),
             reads: ConnectionPool::new(connection, address, connection.read_timeout, socket)?,

@@ -153,6 +153,7 @@ impl ArchiveSource {
         if ordinal == 0 && !self.is_unit_selected(index) {
             return Ok(empty_page(index + 1, index + 1 >= to));
         }
+
         let mut unit = self.reuse_or_open_unit(lane.id, index, ordinal)?;
         let taken = unit.take(budget)?;
         let (next_index, next_ordinal) = if unit.is_fully_read() {
@@ -160,6 +161,7 @@ impl ArchiveSource {
         } else {
             unit.position()
         };
+
         if !unit.is_fully_read() {
             self.open.lock().insert(lane.id, unit);
         } else if let Some(frame) = self.archive.frame(index)
@@ -167,6 +169,7 @@ impl ArchiveSource {
         {
             self.archive.read_whole.lock().insert(index);
         }
+
         let end = Cursor::At {
             frame: next_index,
             ordinal: next_ordinal,
@@ -257,6 +260,7 @@ impl Source for ArchiveSource {
         let mut bytes = 0;
         let mut is_last = false;
         let mut unreadable = Vec::new();
+
         while cursor != intent.end && !is_last {
             let found = all.len() + unreadable.len();
             // Never more than in the batch: objects that are not selected are read one by one.
@@ -270,6 +274,7 @@ impl Source for ArchiveSource {
             cursor = page.end;
             is_last = page.is_last;
         }
+
         let (read, passed) = keys.split_at(keys.len().min(all.len()));
         let is_same = all == read && passed.iter().eq(unreadable.iter().map(|one| &one.key));
         if cursor != intent.end
@@ -282,6 +287,7 @@ impl Source for ArchiveSource {
             )
             .with_hint("restore the archive of the first attempt"));
         }
+
         Ok(Page {
             keys: all,
             objects: Arc::new(JoinedPages(parts)),

@@ -162,6 +162,7 @@ impl Folders {
         let memory = Memory::default();
         let temp = tempfile::tempdir().unwrap();
         let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+
         let write = |base: Option<Base>, workspace: Workspace, numbers: &[u64]| {
             let features = Features {
                 series: Some("series".to_owned()),
@@ -188,11 +189,13 @@ impl Folders {
             archive.publish().unwrap();
             Archive::open_in(storage.clone(), archive.name()).unwrap()
         };
+
         let base = write(
             None,
             Workspace::at(&temp.path().join("base")),
             &[0, 1, 2, 3, 4, 5],
         );
+
         let workspace = Workspace::at(&temp.path().join("differential"));
         let index = base.load_base_index(&temp.path().join("no copy")).unwrap();
         let entries: Vec<ObjectIndexEntry> =
@@ -207,6 +210,7 @@ impl Folders {
                 .for_each(|it| writer.add(it.clone()).unwrap());
             workspace.finish_and_save_list(list, writer).unwrap();
         }
+
         let base = Base {
             name: base.place().1.to_owned(),
             seal: base.hash().to_owned(),

@@ -60,6 +60,7 @@ pub(super) fn object(number: u64) -> Object {
     if number % 7 == 6 {
         vectors.clear();
     }
+
     Object {
         key: Key {
             tenant: Tenant::named(["", "a", "b/c \u{1}é"][number as usize / 20 % 3]),

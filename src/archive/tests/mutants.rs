@@ -172,6 +172,7 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
     let usual = if is_whole { 10_000 } else { 1_000 };
     let inputs: u64 =
         std::env::var("ELYSIACTL_FUZZ").map_or(usual, |number| number.parse().unwrap());
+
     let mut whole = 0;
     let mut refused = 0;
     for seed in 0..inputs {
@@ -180,6 +181,7 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
         for _ in 0..rng.u8(0..4) {
             change(&mut document, &mut rng);
         }
+
         let mut text = if rng.bool() {
             document.to_string()
         } else {
@@ -197,6 +199,7 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
         if rng.u8(0..20) == 0 {
             text.truncate(rng.usize(0..text.len()));
         }
+
         let reading = Reading {
             flat: rng.bool(),
             // An id may be any text, also one that happens to be JSON.
@@ -208,6 +211,7 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
             },
             ..Reading::default()
         };
+
         match handed_out(&text, &reading) {
             None => refused += 1,
             Some(out) => {
@@ -220,6 +224,7 @@ fn no_value_of_a_changed_file_disappears_without_a_word() {
             }
         }
     }
+
     assert!(
         whole > inputs / 10 && refused > inputs / 10,
         "{whole} whole, {refused} refused"

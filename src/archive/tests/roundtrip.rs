@@ -224,6 +224,7 @@ fn only_the_interrupted_batch_can_be_read_again() {
         bounds: Bounds::Frames { from: 0, to: 8 },
         ..lane(0, 0)
     };
+
     let first = now(source.fetch(&whole, &Cursor::Start, Budget::of(3, 1 << 20))).unwrap();
     let whole = Lane {
         cursor: first.end.clone(),
@@ -240,17 +241,20 @@ fn only_the_interrupted_batch_can_be_read_again() {
         count: 6,
         hash: [0; 32],
     };
+
     let again = now(source.again(&whole, &intent, &keys)).unwrap();
     assert_eq!((again.keys.clone(), again.end), (keys.clone(), end));
     let mut collect = Collect::default();
     again.objects.walk(&mut collect).unwrap();
     assert_eq!(collect.0, (3..9).map(object).collect::<Vec<_>>());
+
     let other = crate::job::Intent {
         count: 5,
         ..intent.clone()
     };
     assert!(now(source.again(&whole, &other, &[])).is_err());
     assert!(now(source.again(&whole, &intent, &keys[1..])).is_err());
+
     let split_point = now(source.split_point(&whole, &first)).unwrap();
     assert_eq!(
         split_point,

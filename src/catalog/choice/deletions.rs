@@ -102,6 +102,7 @@ impl Choice<'_> {
                     .rfind(|earlier| **earlier < rank && holdings.runs[**earlier].end.is_some())
             })
             .max();
+
         let members: HashMap<&str, _> = run
             .collections
             .iter()
@@ -110,6 +111,7 @@ impl Choice<'_> {
         let earlier = before
             .into_iter()
             .flat_map(|at| &holdings.runs[*at].collections);
+
         let lost = earlier.filter_map(|member| {
             let chosen = self
                 .collection_by_name_or_alias(&member.name)
@@ -132,6 +134,7 @@ impl Choice<'_> {
                 .max(intact.map(|at| holdings.point_size(at).estimate))?
                 .checked_sub(left)
         });
+
         lost.fold(0, u64::saturating_add)
     }
 

@@ -197,12 +197,14 @@ fn each_archive_that_the_policy_keeps_restores_the_same_after_a_prune() {
             monthly: dice.u32(..3),
             ..Policy::default()
         };
+
         // The archives that the policy has kept at the last prune of their group.
         let mut kept = BTreeMap::new();
         for day in 1..=70 {
             history.change_tenants(&mut dice);
             history.back_up(day, day % 7 == 0 && seed % 3 > 0, &mut dice);
             let group = history.archives.last().unwrap().entry.group();
+
             let still_kept = history.prune(&policy);
             // A policy that has let an archive go does not promise it again, even if it is still there as a holder.
             let is_new = |seal: &String| *seal == (day * 24 * HOUR).to_string();
@@ -211,6 +213,7 @@ fn each_archive_that_the_policy_keeps_restores_the_same_after_a_prune() {
                 .into_iter()
                 .filter(|it| is_new(it) || before.contains(it));
             kept.insert(group, still_kept.collect());
+
             for seal in kept.values().flatten() {
                 let restored = history.restore(seal);
                 assert_eq!(restored, history.expected[seal], "seed {seed}, day {day}");
@@ -219,6 +222,7 @@ fn each_archive_that_the_policy_keeps_restores_the_same_after_a_prune() {
             most_archives = most_archives.max(history.archives.len());
         }
     }
+
     assert!(from_holders > 1_000, "{from_holders}");
     assert!(
         most_archives < 45,

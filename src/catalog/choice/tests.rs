@@ -161,6 +161,7 @@ impl History {
             1 if server.follows_run && !is_killed => 1_000,
             _ => self.second,
         };
+
         let rank = self.runs.len();
         let mut record = RunRecord::new(
             &rank.to_string(),
@@ -168,6 +169,7 @@ impl History {
             SERVERS[number],
             selector.clone(),
         );
+
         for typed in NAMES.into_iter().chain([ALIAS]) {
             let real = if typed == ALIAS {
                 server.behind_alias.unwrap()
@@ -184,6 +186,7 @@ impl History {
             if !exists && selector.all {
                 continue;
             }
+
             let mut member = RunMember {
                 name: typed.to_owned(),
                 exit_code: None,
@@ -198,6 +201,7 @@ impl History {
                     member.archive = Some(made.clone().into());
                 }
             }
+
             if !is_killed {
                 member.exit_code = Some(if member.archive.is_some() {
                     0
@@ -207,12 +211,14 @@ impl History {
                     10
                 });
             }
+
             // A run that names a collection and does not find it gone leaves open whether it exists.
             if exists || is_killed {
                 self.servers[number].found_gone.remove(real);
             }
             record.collections.push(member);
         }
+
         record.end = (!is_killed).then(|| RunEnd {
             time: time(second + 2),
             exit_code: 0,
@@ -262,6 +268,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
     let choice = choose_archives_to_restore(&holdings, SERVERS[number]);
     let taken = |name: &str| Some(truly(&holdings, choice.collections.get(name)?.archive?));
     let mut meet = |case, is_met: bool| met.extend(is_met.then_some(case));
+
     for name in NAMES
         .into_iter()
         .filter(|it| !history.of_collection(number, it).is_empty())
@@ -279,6 +286,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
             assert!(a == b && a.is_some() && ["A", "B"].contains(&name));
             meet("stepped back", true);
         }
+
         let is_gone = history.servers[number].found_gone.contains(name);
         match chosen.absence {
             Some(Absence::Replaced { by }) => {
@@ -294,6 +302,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
             absence => assert_eq!(absence.is_some(), is_gone, "{name}"),
         }
         meet("deleted", is_gone);
+
         let counts = Vec::from_iter(
             good.iter()
                 .map(|at| history.archives[*at].entry.object_count),
@@ -307,6 +316,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
         let is_open =
             (0..end).any(|at| is_halved(at, at + 1) && !history.archives[good[at]].is_accepted);
         let is_possible = (0..=end).any(|after| (0..after).any(|before| is_halved(before, after)));
+
         match choice.obstacle_to_restore(chosen) {
             Some(Obstacle::Shrunk { intact, .. }) => {
                 assert!(is_possible || name.starts_with('V'), "{name}");
@@ -323,6 +333,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
             }
         }
     }
+
     let is_present =
         |name: &str| taken(name).is_some() && choice.collections[name].absence.is_none();
     if is_present("A") && is_present("B") {
@@ -333,6 +344,7 @@ fn judge(history: &History, number: usize) -> BTreeSet<&'static str> {
     if taken("A").is_some() && is_present("B") {
         assert!(choice.collections["A"].is_included_in_restore());
     }
+
     let had_alias = |at: &usize| history.archives[*at].aliases().next().is_some();
     let last = ["V1", "V2"]
         .into_iter()

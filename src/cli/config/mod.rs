@@ -172,6 +172,7 @@ impl Settings {
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let path =
             |path: &Option<Sourced<PathBuf>>| path.as_ref().map(|path| absolute(&path.value));
+
         let key = match &self.credential {
             None => KeyFrom::Nowhere,
             Some(Sourced {
@@ -189,6 +190,7 @@ impl Settings {
                 _ => KeyFrom::Nowhere,
             },
         };
+
         let is_kept = |header: &&Sourced<Header>| {
             !matches!(header.origin, Origin::Profile(_) | Origin::WeaviateCli)
         };
@@ -200,6 +202,7 @@ impl Settings {
                 name: header.value.name.clone(),
                 file: header.value.file().map(|file| absolute(&file)),
             });
+
         let mut reached = Reached::at(&self.url.value, &self.url.origin.to_string());
         reached.set_grpc_url(self.known_grpc_url());
         reached.profile = self.profile.as_ref().map(|profile| profile.value.clone());
@@ -226,6 +229,7 @@ impl Settings {
         {
             headers.push((CLUSTER_HEADER.to_owned(), url.into()));
         }
+
         let path = |path: &Option<Sourced<PathBuf>>| path.as_ref().map(|path| path.value.clone());
         let connection = Connection {
             url: self.url.value.clone(),
@@ -247,6 +251,7 @@ impl Settings {
             },
             allow_degraded: false,
         };
+
         if let Some(source) = credential
             .filter(|it| !matches!(it, Credential::Key(_)))
             .cloned()

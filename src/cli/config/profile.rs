@@ -148,6 +148,7 @@ impl ConfigFileParser<'_> {
         let append_only = table
             .get(APPEND_ONLY_KEY)
             .map_or(Some(false), Value::as_bool);
+
         let with_absolute_file = |text: String| self.resolve_file_reference(&text);
         let absolute = |path: String| self.to_absolute_path(&path);
         let keys = EncryptionKeySettings {
@@ -162,6 +163,7 @@ impl ConfigFileParser<'_> {
                 .collect(),
             index_key: self.read_path_value(table, "index_key")?,
         };
+
         Ok(ProfileSettings {
             url: self.read_string_value(table, "url")?,
             grpc_url: self.read_string_value(table, "grpc_url")?,

@@ -21,6 +21,7 @@ pub fn settings_rows(
         },
         credential_row(settings),
     ];
+
     for header in &settings.headers {
         rows.push(row(
             &format!("header {}", header.value.name),
@@ -38,6 +39,7 @@ pub fn settings_rows(
                 .map(|path| row(name, &path.value.display().to_string(), &path.origin)),
         );
     }
+
     rows.push(row(
         "insecure-skip-verify",
         yes_or_no(settings.insecure.value),
@@ -50,6 +52,7 @@ pub fn settings_rows(
     ));
     let transport = format!("{:?}", settings.transport.value).to_lowercase();
     rows.push(row("transport", &transport, &settings.transport.origin));
+
     rows.extend(profile_rows(settings));
     rows.push(match state_dir {
         Some(found) => row(

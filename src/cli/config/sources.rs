@@ -175,9 +175,11 @@ impl<'a> SettingSources<'a> {
                 origin: found.origin,
             })
         };
+
         if let Some(found) = of_flag() {
             return parsed(found);
         }
+
         if self.key_scope.environment {
             if let Some(found) = self.request.first_set_variable(&["WEAVIATE_GRPC_URL"]) {
                 return parsed(found);
@@ -186,9 +188,11 @@ impl<'a> SettingSources<'a> {
                 return Ok(found);
             }
         }
+
         if let Some(found) = of_profile() {
             return parsed(found);
         }
+
         let of_fallback = self
             .fallback
             .as_ref()
@@ -219,6 +223,7 @@ impl<'a> SettingSources<'a> {
         else {
             return Ok(None);
         };
+
         let derived = self.url.value.grpc();
         let number = match &port {
             Some(port) => Some(port.value.parse::<u16>().map_err(|_| {
@@ -232,6 +237,7 @@ impl<'a> SettingSources<'a> {
             })?),
             None => derived.port,
         };
+
         let is_tls = derived.is_tls || number == Some(443);
         let host = host.map_or(derived.host, |host| host.value.to_owned());
         let scheme = if is_tls { "https" } else { "http" };
@@ -242,6 +248,7 @@ impl<'a> SettingSources<'a> {
             port: address.port.or(number),
             ..address
         };
+
         if !has_port && self.url.value.is_dropped_guess(&address.to_string()) {
             return Ok(None);
         }
@@ -263,6 +270,7 @@ impl<'a> SettingSources<'a> {
                 origin,
             }));
         }
+
         if let Some(path) = &args.token_file
             && self.flag_applies_to_server("token-file")
         {
@@ -272,6 +280,7 @@ impl<'a> SettingSources<'a> {
                 origin,
             }));
         }
+
         if let Some(key) = request.first_set_variable(self.key_scope.usable_key_variables()) {
             let value = Credential::Key(SecretString::from(key.value));
             return Ok(Some(Sourced {
@@ -279,6 +288,7 @@ impl<'a> SettingSources<'a> {
                 origin: key.origin,
             }));
         }
+
         if let Some(chosen) = self.profile_if_same_server() {
             let value = profile_credential(chosen)?;
             return Ok(value.map(|value| Sourced {
@@ -286,6 +296,7 @@ impl<'a> SettingSources<'a> {
                 origin: chosen.origin(),
             }));
         }
+
         let key = self
             .fallback
             .as_ref()

@@ -116,6 +116,7 @@ fn the_grpc_address_has_its_own_precedence() {
     let host = ("WEAVIATE_GRPC_HOST", "g");
     let port = ("WEAVIATE_GRPC_PORT", "9");
     let url = ("WEAVIATE_GRPC_URL", "http://u:1");
+
     for (flags, variables, expected) in [
         (
             "--grpc-url http://f:1",
@@ -183,11 +184,13 @@ fn the_key_follows_the_same_precedence() {
             origin.unwrap_or_default(),
         )
     };
+
     let both = [("WEAVIATE_API_KEY", "envkey"), ("WCD_API_KEY", "wcdkey")];
     let nothing = (None, String::new());
     let of_weaviate = (Some("envkey".into()), "environment WEAVIATE_API_KEY".into());
     let of_cloud = (Some("wcdkey".into()), "environment WCD_API_KEY".into());
     let of_profile = (Some("prodkey".into()), "profile prod".into());
+
     for (flags, addresses, expected) in [
         // The address of a profile gets the key of the profile.
         ("-P prod", &[][..], &of_profile),
@@ -233,6 +236,7 @@ fn the_key_follows_the_same_precedence() {
         let variables = [&both[..], addresses].concat();
         assert_eq!(key(flags, &variables), *expected, "{flags} {addresses:?}");
     }
+
     let cloud_alone = &both[1..];
     assert_eq!(key("", cloud_alone), nothing);
     assert_eq!(key("-P prod", cloud_alone), of_profile);
@@ -240,6 +244,7 @@ fn the_key_follows_the_same_precedence() {
     assert_eq!(key("--url http://evil:1", &elsewhere), nothing);
     assert_eq!(key("", &elsewhere), of_cloud);
     assert_eq!(key("", &[]), nothing);
+
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "filekey\n").unwrap();
     let path = file.path().to_str().unwrap();

@@ -56,6 +56,7 @@ pub(crate) fn restart_with_env_file(
     let Some(path) = typed.or_else(|| environment.get(ENV_FILE_VARIABLE).map(PathBuf::from)) else {
         return Ok(());
     };
+
     let shown = path.display();
     let text = read_small_text(&path)
         .doing(|| format!("cannot read `{shown}`"))
@@ -68,6 +69,7 @@ pub(crate) fn restart_with_env_file(
         )
         .with_hint("write one variable a line; the value may be in quotes")
     })?;
+
     if environment_overrides_file_server(&variables, environment) {
         // The environment wins, and the key in the file must not be sent there.
         variables.retain(|(name, _)| {
@@ -81,6 +83,7 @@ pub(crate) fn restart_with_env_file(
         ignored_server_variable_value(&variables)
             .map(|it| (IGNORED_SERVER_VARIABLE.to_owned(), it)),
     );
+
     let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let mut words = words.into_iter();
     let doing = || "cannot start elysiactl again with the variables of --env-file".to_owned();

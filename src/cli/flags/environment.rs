@@ -247,6 +247,7 @@ pub(super) fn parse_with_environment(
             }
         }
     })?;
+
     environment
         .refuse_unusable_variables()
         .map_err(Refusal::Usage)?;
@@ -257,6 +258,7 @@ pub(super) fn parse_with_environment(
             variables: BTreeMap::new(),
         });
     }
+
     // After `--` everything is a name.
     let end = words
         .iter()
@@ -268,6 +270,7 @@ pub(super) fn parse_with_environment(
     let all_words =
         |added: &ArgumentsFromVariables| Vec::from_iter(added.values().flatten().cloned());
     let mut parsed = parse_with(&all_words(&added));
+
     let missing = missing_arguments(&parsed);
     if !missing.is_empty() {
         added.retain(|flag, own| {
@@ -278,6 +281,7 @@ pub(super) fn parse_with_environment(
         });
         parsed = parse_with(&all_words(&added));
     }
+
     let variables = BTreeMap::from_iter(
         added
             .keys()

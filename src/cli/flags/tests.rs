@@ -168,6 +168,7 @@ fn every_argument_for_an_archive_accepts_the_same_forms() {
             assert!(said.starts_with(&expected), "{words}: {said}");
         }
     }
+
     for words in [
         "col clear A --backup-to -",
         "col verify a -",
@@ -176,6 +177,7 @@ fn every_argument_for_an_archive_accepts_the_same_forms() {
     ] {
         error_of(typed(words));
     }
+
     for place in ["~", "~/x"] {
         for words in [
             "col backup A -o",
@@ -186,12 +188,14 @@ fn every_argument_for_an_archive_accepts_the_same_forms() {
             error_of(typed(&format!("{words} {place}")));
         }
     }
+
     for place in ["backup.json", "a.json.gz", "b.zst", "c.lz4", "d.parquet"] {
         for words in ["col backup A -o", "col clear A --backup-to"] {
             let said = error_of(typed(&format!("{words} {place}")));
             assert!(said.contains("must be a folder"), "{said}");
         }
     }
+
     assert_eq!(restore("col restore file:./a.json").files, ["./a.json"]);
 }
 

@@ -24,6 +24,7 @@ pub fn build_job_overview(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     let Ok(state) = &listed.state else {
         return;
     };
+
     let history = jobs.read_history(&listed.id);
     let described = std::mem::take(&mut plan.fields);
     let keep = |plan: &mut Plan, names: &[&str]| {
@@ -32,15 +33,18 @@ pub fn build_job_overview(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
             .filter(|(name, _)| names.contains(&name.as_str()));
         plan.fields.extend(kept.cloned());
     };
+
     let (progress, written) =
         commands::describe_progress_by_collection(jobs, state).unwrap_or_default();
     add_result(plan, listed, state, &history, written);
     add_unfinished_work(plan, jobs, state, &progress);
     add_notes(plan, jobs, state);
+
     if history.runs.is_empty() {
         keep(plan, &["started", "stopped"]);
     }
     account::add_history_fields(plan, &history, listed.is_running);
+
     let identity = &state.spec.identity;
     match ExactKind::of(identity) {
         ExactKind::Copy | ExactKind::Sync => keep(plan, &["source"]),
@@ -69,6 +73,7 @@ pub fn build_job_overview(plan: &mut Plan, jobs: &StateDir, listed: &Listed) {
     );
     // The collections of one file each name it as their archive.
     plan.fields.dedup();
+
     add_settings(plan, state);
     keep(plan, &["folder"]);
 }

@@ -70,6 +70,7 @@ pub fn render(facts: &ReportData<'_>) -> String {
     let history = facts.history;
     let kind = RecordedJob::of(state).kind().noun();
     let title = format!("{} of {}", capitalised(kind), job_subject_name(state));
+
     let page = html! {
         (DOCTYPE)
         html lang="en" {

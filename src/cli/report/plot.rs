@@ -194,6 +194,7 @@ pub fn timeline(history: &History) -> Markup {
             section { h2 { "Timeline" } p.more { "The attempt was not recorded." } }
         };
     }
+
     let spans = lay_out_attempt_spans(&history.runs);
     let rates = Panel {
         class: "rate",
@@ -209,6 +210,7 @@ pub fn timeline(history: &History) -> Markup {
     };
     let highest = rates.values.iter().flatten().copied().fold(0.0, f64::max);
     let has_outages = history.runs.iter().any(|run| !run.outages.is_empty());
+
     html! {
         section {
             h2 { "Timeline" }

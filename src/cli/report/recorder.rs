@@ -253,6 +253,7 @@ impl JobHistoryRecorder {
             slot.current_or_new_attempt(now)
                 .take_outage_recovery_news(now),
         );
+
         match event {
             Event::Planned(plan) => {
                 ShownPlan::append_unless_full(&mut slot.plans, &plan.title, &plan.fields)
@@ -271,6 +272,7 @@ impl JobHistoryRecorder {
                     let collections = state.spec.identity.collections.len() as u64;
                     self.news.push(News::LargeGroup { collections });
                 }
+
                 let plans = std::mem::take(&mut slot.plans);
                 let attempt = slot.switch_to_job(jobs, job, now);
                 attempt.kind = Some(*kind);
@@ -346,6 +348,7 @@ impl JobHistoryRecorder {
         let jobs = self.jobs.as_ref();
         let slot = self.slots.current_mut();
         let attempt = slot.current_or_new_attempt(now);
+
         match notice {
             Notice::Resuming(job, attempts) => {
                 let attempt = slot.switch_to_job(jobs, job, now);
@@ -387,6 +390,7 @@ impl JobHistoryRecorder {
                     .raise_done_count_to(summary.tally.accepted + summary.tally.rejected);
                 attempt.run.ending = Some(AttemptEnd::new(summary.verdict.exit_code(), None));
                 self.end_and_save_attempt(&mut attempt, None);
+
                 let stored = self.jobs.as_ref().map(|it| it.read_history(job));
                 let is_current =
                     |it: &History| it.runs.last().is_some_and(|it| it.last == attempt.run.last);

@@ -272,6 +272,7 @@ pub fn render_checksums_and_verification(report: &Value) -> Markup {
             fields.push((name.to_owned(), value));
         }
     };
+
     add(
         "digest of the objects in the archive",
         json_field_text(archive, "digest"),
@@ -295,6 +296,7 @@ pub fn render_checksums_and_verification(report: &Value) -> Markup {
             formatted_json_field_number(live, "unreadable"),
         );
     }
+
     html! {
         @if !fields.is_empty() {
             section {

@@ -31,6 +31,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         (_, Some(_)) => require_folder_archive(&archive, "an encrypted archive")?,
         _ => {}
     }
+
     let purpose = if args.block_writes {
         Purpose::Write
     } else {
@@ -42,6 +43,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         archive.format.get_or_insert(FormatArg::Jsonl);
     }
     let session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
+
     if run.from_profile.is_output_implied {
         let folder = archive.folder()?;
         commands::check_destination_of_profile(&session, &folder)?;
@@ -50,7 +52,10 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
             let _ = commands::mark_as_backup_destination(&folder, archive.group_readable);
         }
     }
+
     let chosen = choose_collections(&session, &ends.main.connection, &selector(args)).await;
+    // No run starts in this case. Without a record, a tenant that is created again and becomes inactive would get
+    // its holder from the deleted collection.
     if chosen.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) {
         record_if_collections_deleted(&session, &ends, args, is_append_only).await;
     }
@@ -62,6 +67,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
         metrics.set_existing_collections(existing);
     }
+
     let destination = open_destination(run, args, &archive, &session).await?;
     drop_unused_keep_tags(run, &mut archive);
     // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
@@ -71,6 +77,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     {
         archive.cluster_label.get_or_insert(address.clone());
     }
+
     let options = |name| BackupOptions {
         is_append_only,
         differential,
@@ -89,11 +96,13 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     request.left_out = unmatched;
     let access = AccessOptions { new_keys_to: None };
     request.access = args.with_access.then_some(access);
+
     let began = Instant::now();
     let mut done = run.run_new_request(&session, &ends, request).await?;
     if done.code == ExitCode::NOT_FOUND {
         record_if_collections_deleted(&session, &ends, args, is_append_only).await;
     }
+
     if args.resume.resume && !args.dry_run && !done.is_step {
         let place = commands::absolute_path(&destination).ok();
         let failed_at = if done.error.is_some() {
@@ -104,10 +113,12 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         // Jobs that cannot be read do not change the result of this one; `status` reports them.
         let _ = unfinished::mention_other_unfinished_backups(run, &address, failed_at);
     }
+
     if archive.is_piped() {
         run.delete_folder_unless_resumable(destination).await?;
         done.archives.clear();
     }
+
     if let Some(kept) = run.from_profile.keep_jobs
         && done.code == ExitCode::DONE
         && !args.dry_run

@@ -80,6 +80,7 @@ async fn check(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result
         replicas: limits.replicas,
         ..ends.servers().main
     };
+
     let mut outcomes = Outcomes::default();
     let mut unfindable = 0;
     let mut verdict = Verdict::Complete;
@@ -88,6 +89,7 @@ async fn check(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result
     for pattern in unmatched {
         outcomes.add_job_result(&*run.screen, &pattern.subject, Err(pattern.to_error()));
     }
+
     for options in all {
         let name = options.collection.as_str();
         let screen = &run.screen;
@@ -111,6 +113,7 @@ async fn check(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result
             return Ok(outcomes.into());
         }
     }
+
     let outcome = if unfindable > 0 {
         let message = format!("searches miss {}", counted(unfindable, "stored object"));
         let hint = if damaged.is_empty() {
@@ -170,6 +173,7 @@ fn print_check_report(run: &CommandContext, name: &str, report: &CheckReport) ->
         "tenants_not_checked": Vec::from_iter(report.inactive.iter().chain(&report.closed)),
         "notes": Vec::from_iter(notes.iter().chain(&without_vector).map(String::as_str).chain([CheckReport::LIMIT])),
     });
+
     let text = || {
         let result = match report.verdict() {
             Verdict::Complete if !without_vector.is_empty() => {
@@ -189,6 +193,7 @@ fn print_check_report(run: &CommandContext, name: &str, report: &CheckReport) ->
         );
         text
     };
+
     run.screen.data_of("index_check", text, members)?;
     for note in &notes {
         let note = &format!("`{name}`: {note}");

@@ -98,6 +98,7 @@ impl JobStateLocation {
             return Ok(Vec::new());
         };
         self.1.lock().take().map_or(Ok(()), Err)?;
+
         if let Some(tuning) = waiting::tuning_if_unattended(line) {
             let policy = Policy {
                 patience: tuning.patience(),
@@ -107,6 +108,7 @@ impl JobStateLocation {
             let context = Context::new(screen.clone(), policy, stop, tuning.tuning());
             checkpoint.set_retry_policy(&context.policy)?;
         }
+
         let id = match &line.command {
             Command::Jobs(JobsCommand::Finish(args)) => {
                 checkpoint.fetch_log(&commands::whole_job_log_name(&args.run_id))?;
@@ -122,6 +124,7 @@ impl JobStateLocation {
                 );
             }
         };
+
         let logs = [
             checkpoint.list_unpartitioned_logs()?,
             commands::list_partitioned_job_logs(checkpoint)?,

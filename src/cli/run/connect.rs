@@ -173,6 +173,7 @@ impl ServerChoice<'_> {
                 .without(|name| name == "ELYSIACTL_URL");
             clear_server_flags(&mut globals);
         }
+
         let args = &mut globals.connection;
         if let Some(profile) = self.profile {
             args.profile = Some(profile.to_owned());
@@ -198,12 +199,14 @@ impl ServerChoice<'_> {
             args.client_cert.clone_from(&target.target_client_cert);
             args.client_key.clone_from(&target.target_client_key);
         }
+
         let mut connected = connect(&globals, &environment, self.purpose, None)?;
         if let Some(profile) = self.profile {
             connected.point_grpc_hints_to_profile(profile);
         } else if target.target_url.is_some() {
             connected.point_hints_to_target_flags();
         }
+
         match (self.profile, connected.is_default) {
             (Some(profile), true) => Err(usage_error_nothing_changed(format!(
                 "profile `{profile}` has no `url`, so it names no server"

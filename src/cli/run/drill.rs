@@ -34,6 +34,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
         force_schema: args.force_schema,
         replication_factor: args.replication_factor.map(NonZeroU32::get),
     };
+
     let session = run.session_for_archive_selection()?;
     let mut from = destination(&args.scope.from)?;
     let mut names = args.scope.collections.clone();
@@ -51,12 +52,14 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
         cluster = Some(entry.cluster);
         named = Some(path);
     }
+
     let selector = Selector {
         names: names.clone(),
         all: args.scope.collections.is_empty(),
         exclude: args.exclude.clone(),
         with_references: !args.skip_references,
     };
+
     let exclude = args.exclude.clone();
     let own_server = run.from_profile.server.clone();
     let groups = run_on_blocking_thread(move || {
@@ -81,6 +84,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
             latest(vec![name.to_string()], Vec::new())
         })
     });
+
     let work = Work::Drill(
         groups
             .await
@@ -97,6 +101,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
         run.override_limits_with_tuning(&args.tuning, Limits::default()),
     );
     request.selector = Some(selector);
+
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let session = run.session_for_jobs(&args.tuning, &args.resume)?;
     run.run_new_request(&session, &ends, request).await

@@ -107,6 +107,7 @@ impl ProfileAdditions {
         if !is_concerned {
             return Ok(());
         }
+
         let is_complete_backup = path == BACKUP_COMMAND
             && (draft.is_on_command_line("all") || !draft.positional_arguments().is_empty());
         let profile = match require_profile_if_named(
@@ -120,6 +121,7 @@ impl ProfileAdditions {
         let Some(table) = &profile.backup else {
             return Ok(());
         };
+
         if [BACKUP_COMMAND, STATUS_COMMAND].contains(&path.as_str())
             && let Some(why) = server_mismatch_message(draft, &profile, environment)?
         {
@@ -132,6 +134,7 @@ impl ProfileAdditions {
                 "pass the --profile of that server, or name the collections and the destination"
             }));
         }
+
         let given = draft.typed_or_environment_value(if path == BACKUP_COMMAND {
             "output"
         } else {
@@ -147,6 +150,7 @@ impl ProfileAdditions {
                 .address()
                 .ok()
         });
+
         match path.as_str() {
             BACKUP_COMMAND => {
                 self.add_backup_flags(draft, table, profile.append_only, environment)?
@@ -175,6 +179,7 @@ impl ProfileAdditions {
                  the profile's retention does not apply there"
             ));
         }
+
         self.is_output_implied = self.table.is_some() && !draft.is_on_command_line("output");
         let is_whole = !PARTIAL_BACKUP_FLAGS
             .split(' ')
@@ -185,6 +190,7 @@ impl ProfileAdditions {
             table,
             "output cluster_label format verify resume resume_within",
         );
+
         if draft.positional_arguments().is_empty() {
             self.are_names_implied = true;
             add_flags_from_table(draft, table, "exclude");
@@ -200,12 +206,14 @@ impl ProfileAdditions {
                 add_flags_from_table(draft, table, "metrics_file");
             }
         }
+
         if self.table.is_some() && draft.is_flag_set("keep-last") {
             add_kept_tags(draft, table);
         }
         if !is_whole {
             return Ok(());
         }
+
         if draft.typed_or_environment_value("format").as_deref() != Some("json") {
             add_flags_from_table(draft, table, "differential");
         }
@@ -213,6 +221,7 @@ impl ProfileAdditions {
             add_flags_from_table(draft, table, "full_every");
         }
         self.keep_jobs = parse_setting(table, "keep_jobs", environment, values::duration)?;
+
         if !table.has_retention() || is_append_only || draft.is_flag_set("append-only") {
             return Ok(());
         }

@@ -306,6 +306,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
         .command_to_resume(&session.state)?;
     let ends = reconnect_for_request(run, &recorded)?;
     let request = &mut recorded.request;
+
     if args.restart
         && matches!(&request.work, Work::Copy(all) if all.iter().any(|it| it.reshape_hash.is_some()))
     {
@@ -320,6 +321,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
         let message = "the job switches an alias, so it must wait for the index";
         return Err(Error::new(Kind::Usage, message).with_hint("leave --no-wait-for-index out"));
     }
+
     let from = folder_for_archive_ids(&request.work, &args.use_archive);
     let replacements = run
         .replacement_archive_paths(&args.use_archive, from)
@@ -329,6 +331,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
         let session = limits.session_with_limits(&session);
         commands::apply_use_archive_flag(&session, &recorded.main.id, request, &replacements)?;
     }
+
     request.names_no_job = args.bare.is_typed;
     if args.bare.adds_verify {
         enable_verify(&mut request.work)?;
@@ -337,6 +340,7 @@ async fn resume(run: &CommandContext, args: &JobsResumeArgs) -> Result<CommandOu
     override_node_addresses(&mut request.limits.target_node_urls, &args.target_node_url)?;
     // The first command has not confirmed what a restart deletes.
     request.is_forced = args.force || request.is_forced && recorded.is_trusted && !args.restart;
+
     let may_be_bare = matches!(request.work, Work::Restore(_) | Work::Backup(_));
     let restart = printed::jobs_resume(&recorded.main.id).with([Flag::Restart]);
     let mut done = run_recorded_command(run, &args.later, &session, &ends, recorded).await?;

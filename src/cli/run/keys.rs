@@ -143,6 +143,7 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
         }
     };
     let outdated = find_outdated_profile_recipient(&run.profile()?.keys, &settings, &recipients);
+
     let session = run.read_only_session()?;
     let from = destination(&args.scope.from)?;
     let scope = Scope {
@@ -152,6 +153,7 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
     let rekeyed =
         run_on_blocking_thread(move || commands::rekey(&session, &from, &scope, &recipients))
             .await?;
+
     let mut all = Outcomes::default();
     let mut added = 0;
     let mut before = 0;
@@ -171,6 +173,7 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
             }
         }
     }
+
     let verb = if args.dry_run { "would get" } else { "got" };
     let note = format!(
         "{} {verb} a key file; {before} had one",

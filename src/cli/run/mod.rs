@@ -162,6 +162,7 @@ fn run_command_line(
         Ok(screen) => screen,
         Err(error) => return end_early(settings, Streams::of_process(color), &error),
     };
+
     let state_dir = place.path(&line, &environment).ok();
     same_command::set_printed_command_locations(&line, &environment, &place);
     print_opening_warnings(&screen, &line, &environment, &from_profile, &resumed);
@@ -172,12 +173,14 @@ fn run_command_line(
         Some(profile) if environment.get("ELYSIACTL_HOOK").is_none() => profile.hooks.clone(),
         _ => Default::default(),
     };
+
     let monitor =
         match OutcomeNotifier::start(&line.command, hooks, &resumed, state_dir, &mut screen) {
             Ok(monitor) => monitor,
             Err(error) => return screen.end(&Ending::of(&error)),
         };
     let screen = Arc::new(screen);
+
     let runtime = match engine::threads() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -186,6 +189,7 @@ fn run_command_line(
             return code;
         }
     };
+
     let run = CommandContext {
         line,
         from_profile,
@@ -194,6 +198,7 @@ fn run_command_line(
         resumed,
         place,
     };
+
     let ticks = screen.clone().start_periodic_refresh();
     let leftovers = run.pending_cleanup_reporter();
     let mut done = signals::with_signals_announced(&screen, leftovers.clone(), || {
@@ -202,6 +207,7 @@ fn run_command_line(
         crate::sync::shut_down(runtime);
         done.unwrap_or_else(CommandOutcome::from)
     });
+
     done.error = done
         .error
         .map(|error| screen.names.in_error(error.with_hint_about_files()));
@@ -212,6 +218,7 @@ fn run_command_line(
         screen.warn(&warning);
     }
     drop(ticks);
+
     let rejects = run.reject_file_paths(&done.archives);
     let reports = screen.write_reports(done.error.as_ref());
     let code = screen.end(&Ending {
@@ -221,6 +228,7 @@ fn run_command_line(
         rejects: &rejects,
         reports: &reports,
     });
+
     if let Some(checkpoint) = &run.place.0 {
         // The error of a job that still owes a change names the files that describe it.
         let state = StateDir::look(checkpoint.scratch_dir_path());
@@ -232,6 +240,7 @@ fn run_command_line(
         let files = rejects.iter().chain(&reports).map(Into::into);
         checkpoint.keep_scratch_if_containing(files.chain(owing.iter().map(|id| state.folder(id))));
     }
+
     monitor.finish(code, done.is_step, &screen);
     code
 }

@@ -67,6 +67,7 @@ async fn restore_chosen_archives(
         run.fail_fast_if_interactive(&mut session);
         Ok((ends, session))
     };
+
     let earlier = same_selection::find_matching_unfinished_restore(run, args)?;
     // Without such a job, a mistake in the names of the archives is reported before anything else.
     let connected = earlier.as_ref().map(|_| connect()).transpose()?;
@@ -76,6 +77,7 @@ async fn restore_chosen_archives(
     {
         of_job = same_selection::archives_of_resumed_job(run, args, session, ends, earlier).await?;
     }
+
     let is_continued = of_job.is_some();
     let options = options_from_flags(run, args)?;
     let (mut chosen, left_out) = of_job.unwrap_or_default();
@@ -86,12 +88,14 @@ async fn restore_chosen_archives(
         }
         _ => chosen = find_explicitly_named_archives(run, args).await?,
     }
+
     // A merge is asked about as a whole.
     if let Some((_, error)) = chosen.held.drain(..).next() {
         return Err(error.with_kept("nothing was changed"));
     }
     args.check_names(chosen.paths.len())?;
     backup_before_deletion_settings(run, args)?;
+
     let (ends, session) = connected.map_or_else(connect, Ok)?;
     // A job must not be given an archive that this command is going to refuse.
     let is_refused = args.replace && !chosen.older_copies.is_empty();
@@ -101,11 +105,13 @@ async fn restore_chosen_archives(
     {
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
+
     let mut opened = open_chosen_archives(run, &session, &ends, args, options, &chosen)?;
     refuse_target_name_among_archives(args, &opened)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
     opened.leave_out_dependents(&session, server).await?;
+
     if is_continued {
         opened.left_out.extend(left_out);
     } else if !args.choice.selects_by_collection_name() {
@@ -124,6 +130,7 @@ async fn restore_chosen_archives(
             opened.mark_archives_emptied_by_loss(&chosen);
         }
     }
+
     run.warn_of_omitted_roles(&session, args, &opened.requests)
         .await?;
     let creation = hint_to_create_reference_targets(args, &opened.requests);
@@ -300,11 +307,13 @@ async fn find_explicitly_named_archives(
             Error::new(Kind::Usage, message).with_hint("name only the archives that you want")
         );
     }
+
     let found = run.find_archives(words, from).await?;
     let mut paths: Vec<PathBuf> = found.into_iter().map(PathBuf::from).collect();
     let latest = words.iter().zip(&paths);
     let latest = latest.filter(|(word, _)| is_latest(word) && from.is_some());
     let mut points = BTreeSet::from_iter(latest.map(|(_, path)| path.clone()));
+
     let replacements = run
         .replacement_archive_paths(&flags.use_archive, from)
         .await?;
@@ -322,6 +331,7 @@ async fn find_explicitly_named_archives(
             &replacements,
         )?;
     }
+
     let mut chosen = ChosenArchives {
         paths,
         points,

@@ -26,6 +26,7 @@ pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<Comm
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     let everything = build_restore_all_request(run, args, from)?;
+
     let mut earlier = EarlierRestore::find_unfinished(&session, &everything)?;
     if args.resume.resume
         && let Some(earlier) = &earlier
@@ -33,11 +34,13 @@ pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<Comm
         same_selection::continue_or_restart_job(run, args, &mut session, &ends, earlier).await?;
     }
     let restarted = earlier.take_if(|_| session.unfinished == Unfinished::Restart);
+
     let options = options_from_flags(run, args)?;
     let chosen = match &earlier {
         Some(earlier) => archives_of_unfinished_job(run, args, &options, from, earlier).await?,
         None => run.choose_archives(args, &options, from).await?,
     };
+
     let mut requests = Vec::new();
     let mut left_out = Vec::new();
     if !chosen.paths.is_empty() {
@@ -49,6 +52,7 @@ pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<Comm
     for request in &mut requests {
         request.everything = Some(everything.clone());
     }
+
     let mut is_incomplete = false;
     if let Some(earlier) = earlier {
         for (request, recorded) in requests.iter_mut().zip(&earlier.options) {
@@ -76,6 +80,7 @@ pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<Comm
         // The last error is that of the command, and should be a cause.
         left_out.extend(held.into_iter().rev());
     }
+
     let mut done = CommandOutcome::default();
     if !requests.is_empty() || !left_out.is_empty() {
         let request = build_restore_request(run, args, requests, left_out)?;
@@ -167,6 +172,7 @@ async fn select_restores_to_run(
     if requests.is_empty() {
         return Ok((requests, false));
     }
+
     let operation =
         RestoreOperation::open_archives(session, &ends.servers().main, requests.clone())?;
     let names = held.iter().map(|it| it.subject.clone()).collect();
@@ -174,9 +180,11 @@ async fn select_restores_to_run(
         results,
         lacks_tenants: mut is_incomplete,
     } = Box::pin(operation.triage_all_collections(names, restarted)).await?;
+
     let mut kept = Vec::new();
     let mut waiting = Vec::new();
     let mut without_access = Vec::new();
+
     for (mut request, result) in requests.into_iter().zip(results) {
         let name = request
             .opened
@@ -214,6 +222,7 @@ async fn select_restores_to_run(
         }
     }
     held.extend(waiting);
+
     if args.access.with_access && kept.is_empty() && !without_access.is_empty() {
         let error = Error::new(
             Kind::Mismatch,
@@ -225,5 +234,6 @@ async fn select_restores_to_run(
         };
         held.push(LeftOut::from_error("--with-access", &error.with_hint(hint)));
     }
+
     Ok((kept, is_incomplete))
 }

@@ -21,6 +21,7 @@ pub(super) fn set_printed_command_locations(
         let values = line.given_flag_values(id).into_iter().flatten();
         values.map(|it| it.to_string_lossy().into_owned())
     };
+
     let mut jobs = Vec::new();
     if let Some(checkpoint) = &place.0 {
         // A job records its variables and its keys, but these are needed to read that record.
@@ -34,8 +35,10 @@ pub(super) fn set_printed_command_locations(
     } else if let Some(path) = connect::explicit_state_dir(&line.globals, environment) {
         jobs.push(Flag::StateDir(shown(&path)));
     }
+
     let is_backup = matches!(line.command, Command::Col(ColCommand::Backup(_)));
     let destination = given(if is_backup { "output" } else { "from" }).find(|it| it != "-");
+
     let mut inputs =
         Vec::from_iter(given("vector_type").map(|it| Flag::Repeated("vector-type".to_owned(), it)));
     for id in ["schema", "schema_patch"] {
@@ -45,12 +48,14 @@ pub(super) fn set_printed_command_locations(
             files.map(|it| Flag::Repeated(id.replace('_', "-"), printed::absolute(it.as_ref()))),
         );
     }
+
     let new_jobs = match (&line.command, &place.0) {
         (Command::Col(ColCommand::Restore(_)), Some(_)) => jobs.clone(),
         _ => given("state_dir")
             .map(|it| Flag::StateDir(printed::absolute(it.as_ref())))
             .collect(),
     };
+
     printed::set_place_flags(PlaceFlags {
         jobs,
         new_jobs,

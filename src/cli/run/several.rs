@@ -37,11 +37,13 @@ pub(super) async fn choose_collections(
     };
     let there = definitions.iter().map(Definition::name);
     let there = there.collect::<Result<Vec<CollectionName>>>()?;
+
     idle.retain(|it| !matches_any(it, &there));
     for pattern in idle {
         let warning = format!("--exclude `{pattern}` matches no collection");
         session.reporter.event(&Event::Warning(&warning));
     }
+
     let mut names = Vec::new();
     let mut unmatched = Vec::new();
     for wanted in &choice.names {
@@ -64,6 +66,7 @@ pub(super) async fn choose_collections(
     if choice.with_references {
         commands::add_referenced(&mut names, &definitions)?;
     }
+
     let mut seen = std::collections::HashSet::new();
     names.retain(|name| {
         seen.insert(name.clone())
@@ -72,6 +75,7 @@ pub(super) async fn choose_collections(
                 .iter()
                 .any(|pattern| is_meant(pattern, name.as_str()))
     });
+
     if names.is_empty() {
         if let Some(first) = unmatched.first() {
             return Err(first.to_error());
@@ -87,6 +91,7 @@ pub(super) async fn choose_collections(
         };
         return Err(Error::new(Kind::NotFound, "no collection is selected").with_hint(hint));
     }
+
     Ok(ChosenCollections {
         names,
         existing: needs_list.then_some(there),

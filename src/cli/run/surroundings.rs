@@ -81,6 +81,7 @@ impl RecordedInvocation {
             .chain(LOG_FLAGS)
             .chain(KEY_FILE_FLAGS)
             .filter(|id| *id != PING_FLAG);
+
         let values = |id: &str| {
             let text = |value: OsString| {
                 let absolute = (PATH_FLAGS.contains(&id) || KEY_FILE_FLAGS.contains(&id))
@@ -99,6 +100,7 @@ impl RecordedInvocation {
                     .collect::<Option<_>>()?,
             ))
         };
+
         let config = places::config_file(environment);
         let is_text = |path: &PathBuf| path.to_str().is_some();
         let flags: BTreeMap<String, Vec<String>> = ids.filter_map(values).collect();
@@ -108,6 +110,7 @@ impl RecordedInvocation {
                 line.globals.variables.get(&flag_name_from_id(id))?.clone(),
             ))
         };
+
         RecordedInvocation {
             variables: flags.keys().filter_map(variable).collect(),
             flags,
@@ -156,6 +159,7 @@ pub(super) fn apply_recorded_flags_and_environment(
     let Ok(Some(recorded)) = recorded_command_of_named_job(&line, place, environment) else {
         return Ok((line, ResumedJobSettings::default()));
     };
+
     let mut resumed = ResumedJobSettings {
         profile: recorded.main.reached.and_then(|reached| reached.profile),
         is_parallel: recorded.request.limits.parallel_collections.get() > 1,
@@ -164,9 +168,12 @@ pub(super) fn apply_recorded_flags_and_environment(
     let Ok(found) = serde_json::from_value::<RecordedInvocation>(recorded.request.caller) else {
         return Ok((line, resumed));
     };
+
     let id = &recorded.main.id;
     let found = found.retain_settings_trusted_at(place);
     resumed.selection.clone_from(&found.selection);
+
+    // Recorded settings can start a program, so they count only if nobody else could have written them.
     if !recorded.is_trusted {
         resumed.warnings.push(format!(
             "the folder of job {id} belongs to another user, or others may write to it; its recorded hooks, metrics, log and --env-file are not used" ));
@@ -180,6 +187,7 @@ pub(super) fn apply_recorded_flags_and_environment(
         }
         return Ok((line, resumed));
     }
+
     let with_flags = |words: &[OsString], flags: Vec<String>| {
         // After `--` everything is a name.
         let (before, names) = words.split_at(
@@ -195,6 +203,7 @@ pub(super) fn apply_recorded_flags_and_environment(
         ]
         .concat()
     };
+
     let unread_file = if environment.get(env_file::USED_PATH_VARIABLE).is_none() {
         found.env_file
     } else {
@@ -212,12 +221,14 @@ pub(super) fn apply_recorded_flags_and_environment(
         )),
         None => {}
     }
+
     let has_config = |home: &PathBuf| home.join("elysiactl/config.toml").exists();
     if let Some(home) = found.config_home.filter(has_config) {
         *environment = environment
             .clone()
             .with("XDG_CONFIG_HOME", &home.to_string_lossy());
     }
+
     let is_typed = |id: &str| {
         line.given_flag_values(id).is_some()
             && !line.globals.variables.contains_key(&flag_name_from_id(id))
@@ -240,6 +251,7 @@ pub(super) fn apply_recorded_flags_and_environment(
             value => format!("--{}={value}", flag_name_from_id(id)),
         }));
     }
+
     resumed.directory = if HOOK_FLAGS.into_iter().any(is_typed) {
         None
     } else {
@@ -251,6 +263,7 @@ pub(super) fn apply_recorded_flags_and_environment(
             "job {id} was started with --ping-url, whose address is not stored; pass it again, or no ping is sent"
         ));
     }
+
     let mut completed = CommandLine::parse(with_flags(words, flags), environment)?;
     completed
         .command

@@ -37,6 +37,7 @@ pub(super) fn fill_in_unfinished_job(
 ) -> (Vec<OsString>, CommandLine) {
     let earlier = ResumeWithoutNames::from_variable(environment.get(ResumeWithoutNames::VARIABLE));
     line.command.set_resume_without_names(earlier);
+
     let is_bare = line.command.lacks_job_id() && !line.command.is_dry_run();
     // If the jobs cannot be read, the list reports it.
     let completed = || {
@@ -55,6 +56,7 @@ pub(super) fn fill_in_unfinished_job(
             let job = job_to_resume(&jobs, &line, environment).ok()?.ok()?;
             (job.job.clone(), Some(job))
         };
+
         let verb = if is_show { "show" } else { "resume" };
         let start = [
             words.first()?.clone(),
@@ -67,6 +69,7 @@ pub(super) fn fill_in_unfinished_job(
                 .map_or(&[], |it| flags_honoured_by_jobs_resume(&line, it)),
         );
         let words = [&start[..], &flags].concat();
+
         let mut completed = CommandLine::parse(words.clone(), environment).ok()?;
         completed
             .command
@@ -76,9 +79,11 @@ pub(super) fn fill_in_unfinished_job(
             });
         Some((job, words, completed))
     };
+
     let Some((resumed, words, completed)) = is_bare.then(completed).flatten() else {
         return (words.to_vec(), line);
     };
+
     // This comes before the screen, because the program may start itself again with the job's environment.
     if !line.output.quiet
         && let Some(job) = resumed
@@ -234,6 +239,7 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
     let jobs = run.state_dir_with_partition_progress()?;
     let command = &run.line.command;
     let kind = command.kind_to_resume();
+
     let mut offered = Vec::new();
     let verb = if matches!(command, Command::Jobs(JobsCommand::Show(_))) {
         Verb::ShowJob

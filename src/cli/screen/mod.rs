@@ -83,6 +83,7 @@ impl Screen {
             is_unicode,
             clock,
         } = streams;
+
         let log = match &settings.log_file {
             Some(path) => Some(Log::open(
                 path,
@@ -96,6 +97,7 @@ impl Screen {
             .json
             .then(|| JsonLines::new(stdout.clone(), clock.clone()));
         let people = listener_for_people(&settings, &stderr, terminal, is_unicode, clock.clone());
+
         Ok(Screen {
             people,
             log,

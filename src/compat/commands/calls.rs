@@ -360,6 +360,7 @@ fn resume<'a>(
             unfinished: Unfinished::Resume,
             ..Driver::new(session, request)
         };
+
         let mut work = request.work.clone();
         if work.kind() != job.spec.identity.kind {
             driver.enclosing_work = Some(std::mem::replace(
@@ -367,6 +368,7 @@ fn resume<'a>(
                 rebuild_job_options(&session.state, job)?,
             ));
         }
+
         let empty = || {
             Error::new(
                 Kind::JournalDamaged,

@@ -114,6 +114,7 @@ impl ForeignTableColumn {
                 format!("`{sign}Infinity` is not a finite number, which the server cannot store");
             return Err(Error::new(Kind::Incompatible, message));
         }
+
         match column.data_type() {
             DataType::Date32 => {
                 let mut time = String::new();

@@ -168,6 +168,7 @@ impl ForeignReader {
         let file = catch_decoder_panic(|| ArrowReaderMetadata::load(&input(), options))
             .map_err(|error| kept_error.take_stored_error_or(error))?;
         let metadata = file.metadata().clone();
+
         let note = |key: &str| {
             let notes = metadata.file_metadata().key_value_metadata();
             let note = notes.into_iter().flatten().find(|note| note.key == key);
@@ -181,6 +182,7 @@ impl ForeignReader {
             return Err(Error::new(Kind::Incompatible, message)
                 .with_hint("restore the folder that has a `manifest.json`"));
         }
+
         let columns: Vec<&str> = file
             .schema()
             .fields()
@@ -208,6 +210,7 @@ impl ForeignReader {
                 .map(|name| ColumnRole::Cell((*name).to_owned()))
                 .collect(),
         };
+
         let count =
             u64::try_from(metadata.file_metadata().num_rows()).map_err(damaged_parquet_error)?;
         let index = if collection.is_none() && names.is_none() {
@@ -216,10 +219,12 @@ impl ForeignReader {
         } else {
             None
         };
+
         let rows = rows_per_batch(&metadata, count, 0);
         let builder = |file| {
             ParquetRecordBatchReaderBuilder::new_with_metadata(input(), file).with_batch_size(rows)
         };
+
         let leaves = file.parquet_schema().columns().iter();
         let mut is_int96 = leaves.map(|leaf| leaf.physical_type() == parquet::basic::Type::INT96);
         let fields = file.schema().fields();
@@ -242,6 +247,7 @@ impl ForeignReader {
                 Some((fine, changed)),
             )
         };
+
         Ok(ForeignReader {
             tenant,
             batches: catch_decoder_panic(|| builder(file).build())?,
@@ -374,6 +380,7 @@ fn assign_column_roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<Colu
         let is_usual = |name: &&&str| usual.iter().any(|usual| usual.eq_ignore_ascii_case(name));
         columns.iter().find(is_usual).map(|name| (*name).to_owned())
     };
+
     let id = match &names.id {
         Some(name) => named(name)?,
         None => usual(&["id", "uuid"]).ok_or_else(|| {
@@ -385,10 +392,12 @@ fn assign_column_roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<Colu
             )
         })?,
     };
+
     let vector = match &names.vector {
         Some(name) => Some(named(name)?),
         None => usual(&["vector"]),
     };
+
     let role = |name: &&str| match *name {
         name if name == id => ColumnRole::Id,
         name if Some(name) == vector.as_deref() => ColumnRole::Vector,

@@ -278,6 +278,7 @@ impl DecodedObjectBatch {
             let column = batch.column_by_name(name);
             column.ok_or_else(|| damaged_parquet_error(format_args!("there is no column `{name}`")))
         };
+
         let mut properties = Vec::new();
         let mut vectors = Vec::new();
         let schema = batch.schema();
@@ -293,6 +294,7 @@ impl DecodedObjectBatch {
                 properties.push((name.to_owned(), PropertyReader::of(values, exact)?));
             }
         }
+
         let mut bytes = batch.get_array_memory_size();
         for column in sliced {
             let slices = column.take(batch.num_rows())?;
@@ -301,6 +303,7 @@ impl DecodedObjectBatch {
         }
         properties.sort_by(|one, two| one.0.cmp(&two.0));
         vectors.sort_by(|one, two| one.0.cmp(&two.0));
+
         Ok(DecodedObjectBatch {
             keys: parse_keys(
                 &as_string_array(column(ID_COLUMN)?)?,

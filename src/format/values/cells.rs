@@ -92,6 +92,7 @@ impl ValueConversion {
         if self.depth > MAX_DEPTH {
             return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
         }
+
         let tagged = self.parse_non_json_value(json);
         match tagged {
             Some(NonJsonValue::Unreadable(reason)) => return Err(reason),
@@ -104,6 +105,7 @@ impl ValueConversion {
             _ if json == "null" => return Ok(json.to_owned()),
             _ => {}
         }
+
         let Some(property) = property else {
             return self.convert_untyped(json, tagged);
         };
@@ -113,12 +115,14 @@ impl ValueConversion {
         if !property.is_list {
             return self.convert_single_value(json, property);
         }
+
         let text = self.convert_to_plain_text(json)?;
         if is_missing_value_word(&text) {
             return Ok("null".to_owned());
         }
         let list =
             lists::printed_list_to_json(&text).map_err(|reason| value_error(&text, reason))?;
+
         // A list in a cell has its own separators, whatever those of the table are.
         let inner = match self.origin {
             ValueOrigin::Text(_) => ValueConversion {

@@ -246,9 +246,11 @@ impl LocalFolder {
         } else {
             needed
         };
+
         let files = self.list_needed_files(needed)?.into_iter();
         let (in_subfolders, on_top): (Vec<_>, Vec<_>) =
             files.partition(|(name, _)| name.contains('/'));
+
         let of_file = format!("{}-file-", self.id);
         for (name, now) in on_top {
             let is_own = name == "lock" || name == REJECTS && folder.history.is_some();
@@ -266,9 +268,11 @@ impl LocalFolder {
                 self.stamps.insert(name, now);
             }
         }
+
         self.packs.pack_if_due(folder, |files| {
             shelf.put_blob(log, &of_file, &encode(files)?)
         })?;
+
         let Some(History { last, .. }) = &mut folder.history else {
             return Ok(());
         };
@@ -283,6 +287,7 @@ impl LocalFolder {
                 self.stamps.insert(name, now);
             }
         }
+
         let segment = encode(last)?;
         if segment.len() >= FULL_SEGMENT {
             *last = Segment {

@@ -300,10 +300,12 @@ impl Log {
         let own = &self.common.writer;
         self.common.check_no_takeover_known()?;
         let began = Instant::now();
+
         let last = &known.head;
         let has_rival = last.other_process_holding_log(own).is_some();
         let is_recent = last.age() < last.write_timeout.saturating_add(LEASE + CLOCK_ERROR);
         let is_contested = (has_rival || last.is_contested) && is_recent;
+
         let mut head = Head {
             log: self.name.clone(),
             number: last.number + 1,
@@ -317,7 +319,9 @@ impl Log {
         if is_contested {
             head.write_timeout = head.write_timeout.max(last.write_timeout);
         }
+        // The record of a takeover is never deleted, so that the previous owner notices it.
         head.fences.extend(has_rival.then_some(head.number));
+
         while !shelf.try_create_record(&head, &known.folders)? {
             // The number may be taken by an earlier try of this process whose reply was lost.
             let there = shelf.read_record(&self.name, head.number)?;
@@ -326,6 +330,7 @@ impl Log {
             }
             head.number += 1;
         }
+
         if self.is_held_by_us() {
             known.obsolete.extend(known.head.number..head.number);
         } else {
@@ -338,6 +343,7 @@ impl Log {
         }
         let is_obsolete = |number: &u64| *number < head.number && !head.fences.contains(number);
         known.obsolete.retain(is_obsolete);
+
         *self.lease.lock() = is_held.then_some((head.number, began));
         known.head = head;
         Ok(true)

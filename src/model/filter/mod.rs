@@ -239,6 +239,7 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
         (None, CREATED | UPDATED) => (Some(Order::Date), "date".to_owned()),
         (None, _) => return Err(unknown(&name, at, properties)),
     };
+
     let operand = |value: &Value| match order {
         None => Err(Mistake::new(
             at,
@@ -250,6 +251,7 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
             Mistake::new(value.at, what).with_hint(format!("write {}", order.example()))
         }),
     };
+
     let check = match &check {
         Check::IsNull => TypedCheck::IsNull,
         Check::In(values) => {

@@ -33,6 +33,7 @@ pub(in super::super) async fn handle(
     if path == stream::PATH {
         return open_stream(shared, cutter, &parts.headers, body).await;
     }
+
     let Ok(body) = axum::body::to_bytes(body, usize::MAX).await else {
         return frame::nothing();
     };
@@ -42,6 +43,7 @@ pub(in super::super) async fn handle(
         Some((method, route)) => shared.arrived(method, &route),
         None => shared.arrived(parts.method.as_str(), path),
     };
+
     let plan = shared.meet(&info).await;
     let exchange = Exchange::new(plan.short_page);
     let answer = if plan.takes_effect {
@@ -54,6 +56,7 @@ pub(in super::super) async fn handle(
     } else {
         Err(Status::unavailable(""))
     };
+
     let weight = weight(path, message);
     shared
         .service
@@ -61,11 +64,13 @@ pub(in super::super) async fn handle(
         .delay_if_overloaded(plan.overload, weight)
         .await;
     plan.linger().await;
+
     info.status = Some(status_of(&answer));
     shared.served(info);
     if !plan.cancels() {
         exchange.finish(&shared.service.store);
     }
+
     match plan.instead {
         None => frame::deliver(answer, plan.delivery, &cutter),
         Some(instead) => deliver_instead(instead),

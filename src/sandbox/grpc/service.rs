@@ -60,6 +60,7 @@ impl Service {
             store: &store,
             ..self.plain_call(exchange)
         };
+
         let began = Instant::now();
         let took = || began.elapsed().as_secs_f32();
         match method {

@@ -22,12 +22,14 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
         "models.BatchDeleteMatch",
         |value| matches!(value, Json::Object(_)),
     )?;
+
     let matched = body.get("match");
     let condition = matched.and_then(|matched| matched.get("where"));
     if let Some(condition) = condition {
         check_types(condition)?;
     }
     call.check_consistency_level()?;
+
     let invalid = |text: &str| Reply::error(422, format!("validate: {text}"));
     let matched = matched.ok_or_else(|| invalid("empty match clause"))?;
     if matched.text_of("class").is_empty() {
@@ -36,6 +38,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
     let condition = condition
         .ok_or_else(|| invalid("empty match.where clause"))?
         .to_value();
+
     let mut data = call.store.write();
     let name = data.resolve(matched.text_of("class"));
     let class = data
@@ -45,6 +48,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
     let filter = Filter::read(&condition, class).map_err(|text| invalid(&text))?;
     let verbose = is_verbose(body.text_of("output"))
         .map_err(|text| Reply::error(500, format!("validate: {text}")))?;
+
     let dry_run = body.get("dryRun").and_then(Json::bool).unwrap_or(false);
     let deletion = apply(call, &mut data, &name, call.tenant(), &filter, dry_run)
         .map_err(|text| Reply::error(422, format!("batch delete objects: {text}")))?;
@@ -52,6 +56,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
     let time = body
         .get("deletionTimeUnixMilli")
         .map_or(json!(NO_TIME), Json::to_value);
+
     if !dry_run
         && deletion.refused.is_none()
         && let Some(class) = data.classes.get_mut(&capitalised(&name))
@@ -61,6 +66,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
             .lags
             .date_deletions(&deletion.chosen, time.as_i64().unwrap_or(NO_TIME));
     }
+
     Ok(Reply::ok(&json!({
         "deletionTimeUnixMilli": time, "dryRun": dry_run, "output": if verbose { "verbose" } else { "minimal" },
         "match": {"class": name, "where": echo(&condition)}, "results": results,

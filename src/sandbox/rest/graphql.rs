@@ -117,6 +117,7 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         ),
         path: None,
     };
+
     let tenant = field
         .argument("tenant")
         .and_then(Value::as_str)
@@ -130,6 +131,7 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         .class(&field.name)
         .ok_or_else(|| unknown(field, object))?;
     check_tenant_argument(class, field, object)?;
+
     let failed = |message: String| Failure {
         column: field.column,
         message,
@@ -139,6 +141,7 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
     if let Some(text) = data.search_failure(&class.name, tenant) {
         return Err(failed(text));
     }
+
     let filter = field
         .argument("where")
         .map(|condition| Filter::read(condition, class))
@@ -146,9 +149,11 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         .map_err(failed)?;
     let ids: Option<Vec<Uuid>> =
         filter.map(|filter| filter.matches(&partition.objects, call.store.node_number()));
+
     if !is_count {
         return Ok(read(call, class, tenant, field, ids));
     }
+
     for asked in field
         .fields
         .iter()
@@ -195,6 +200,7 @@ fn read(
     let Some(partition) = class.partitions.get(tenant) else {
         return Value::Null;
     };
+
     let limit = field
         .argument("limit")
         .and_then(Value::as_u64)
@@ -203,6 +209,7 @@ fn read(
         .argument("after")
         .and_then(Value::as_str)
         .and_then(|text| Uuid::try_parse(text).ok());
+
     let objects = &partition.objects;
     let near = field.argument("nearVector").map(near_vector);
     let ordered: Box<dyn Iterator<Item = _>> = match &near {
@@ -217,6 +224,7 @@ fn read(
             && ids.as_ref().is_none_or(|ids| ids.binary_search(id).is_ok())
     });
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+
     let level = field
         .argument("consistencyLevel")
         .and_then(Value::as_str)

@@ -190,6 +190,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
         {
             prepared.vectors.legacy = centroid::of(data, class, &self.tenant, &prepared.stored)?;
         }
+
         let lagging = data.nodes_missing(&self.class);
         let class = data
             .classes
@@ -198,6 +199,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
         if class.is_read_only(&self.tenant, self.id) {
             return Err("store is read-only due to: manually set by user".to_owned());
         }
+
         let skipped = class.skipped_indexes();
         let partition = class.awake(&self.tenant)?;
         prepared
@@ -207,6 +209,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
         partition
             .dimensions
             .retain(|name, _| !skipped.contains(name));
+
         let old = partition.objects.get(&self.id).cloned();
         let mut object = Object {
             created: created.unwrap_or(self.time),
@@ -241,6 +244,7 @@ impl<'v, 'a> Incoming<'v, 'a> {
             let stale = old.indexed_as_null.iter().cloned();
             object.indexed_as_null = stale.filter(|it| !object.property(it).is_null()).collect();
         }
+
         class
             .awake(&self.tenant)?
             .write(self.id, Some(Arc::new(object)), lagging.as_ref());

@@ -159,6 +159,7 @@ fn one_class(call: &Call<'_>, name: &str, after: Option<Uuid>, page: &Page) -> A
             ),
         )
     })?;
+
     let limit = call
         .exchange
         .short_page
@@ -188,6 +189,7 @@ fn one_class(call: &Call<'_>, name: &str, after: Option<Uuid>, page: &Page) -> A
                 rest.map(|(id, object)| (class, *id, object)).collect()
             }
         };
+
     write_page(call, "[]", &chosen, page.with_vectors)
 }
 

@@ -73,6 +73,7 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
     if let Some(class) = class {
         call.store.drain_queues(class);
     }
+
     let data = call.store.read();
     let classes: Vec<&Class> = match class {
         None => data
@@ -90,6 +91,7 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
             }
         },
     };
+
     let mode = match call.settings.mode {
         Mode::ReadWrite => "ReadWrite",
         Mode::ReadOnly => "ReadOnly",
@@ -102,6 +104,7 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
     if data.indexed_per_poll.is_some() {
         node["batchStats"] = json!({"ratePerSecond": 0});
     }
+
     if verbose {
         // 1.34 knows the name of a shard and 1.30 ignores it, as they do the movement of replicas.
         let is_known = class.is_some() && call.settings.has(Capability::ReplicaMovement);
@@ -120,6 +123,7 @@ pub(in crate::sandbox) fn nodes(call: &Call<'_>, class: Option<&str>) -> Answer 
             Value::Array(shards)
         };
     }
+
     Ok(Reply::ok(&json!({"nodes": [node]})))
 }
 

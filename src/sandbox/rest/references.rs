@@ -367,6 +367,7 @@ fn check_batch_target(
         // The real server names the source class here.
         return Err(no_class("target", &link.class));
     }
+
     let with_tenants = class.has_tenants();
     class.awake(tenant).map(drop).map_err(|text| {
         if with_tenants {
@@ -378,6 +379,7 @@ fn check_batch_target(
             text
         }
     })?;
+
     let is_in_tenants = |class: &String| data.class(class).is_some_and(Class::has_tenants);
     if !with_tenants && target.class.as_ref().is_some_and(is_in_tenants) {
         return Err("invalid reference: cannot reference a multi-tenant enabled class from a non multi-tenant enabled class".to_owned());
@@ -388,6 +390,7 @@ fn check_batch_target(
     let Some(class) = &target.class else {
         return Ok(());
     };
+
     beacon::wake_targets(data, &[target.beacon()], tenant);
     beacon::check_tenant(data, target, tenant)
         .map_err(|text| format!("target: get object {class}/{}: {text}", target.id))?;

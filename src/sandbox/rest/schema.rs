@@ -274,6 +274,7 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
         );
         return Err(Reply::error(404, text));
     };
+
     let listed: Vec<Value> = class
         .shards
         .selected(call.tenant())

@@ -52,12 +52,14 @@ impl Service {
             .store
             .for_request(!is_write(&request.method, &request.path));
         let store = store.ok_or_else(|| Reply::empty(503))?;
+
         let Some(parts) = segments(&request.path) else {
             return Ok(meta::redirect());
         };
         let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
         let method = request.method.as_str();
         let allowed = methods(&parts).ok_or_else(|| not_found(&request.path))?;
+
         if method == "OPTIONS" {
             return Ok(Reply::empty(200));
         }
@@ -68,10 +70,12 @@ impl Service {
         if !allowed.contains(&method) {
             return Err(wrong_method(method, allowed));
         }
+
         let query = parse_query(&request.query);
         self.check_token(request, &query, is_public(&parts))?;
         check_content(request)?;
         check_mode(self.settings.mode, method, &parts)?;
+
         let body = self.body_text(request);
         let call = Call {
             store: &store,
@@ -82,6 +86,7 @@ impl Service {
             local: request.consistency.as_deref() == Some("false"),
             exchange,
         };
+
         if matches!(method, "GET" | "HEAD") {
             let listed = call.query("class").unwrap_or_default();
             let reply = store
@@ -89,6 +94,7 @@ impl Service {
                 .reply_if_unloaded(&parts, listed, call.tenant());
             reply.map_or(Ok(()), Err)?;
         }
+
         self.handle(&call, method, &parts)
     }
 

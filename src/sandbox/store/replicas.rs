@@ -205,6 +205,7 @@ impl Lags {
         else {
             return Repair::Done;
         };
+
         let version = |node: &usize| lags.get(node).map(Lag::updated);
         if asked
             .windows(2)
@@ -212,6 +213,7 @@ impl Lags {
         {
             return Repair::Done;
         }
+
         let has_tombstone = asked
             .iter()
             .any(|node| matches!(lags.get(node), Some(Lag::Tombstone)));
@@ -224,6 +226,7 @@ impl Lags {
             let is_deletion = is_deleted || destroys;
             return Repair::Refused { is_deletion };
         }
+
         let deleted_at = if rules.strategy == "TimeBasedResolution" {
             self.deletion_times.get(&id)
         } else {
@@ -233,6 +236,7 @@ impl Lags {
             Lag::Older(object) if object.updated >= *deleted_at? => Some(object.clone()),
             _ => None,
         });
+
         lags.retain(|node, _| !asked.contains(node));
         if destroys || survivor.is_some() {
             self.write(objects, id, survivor, &BTreeSet::new());

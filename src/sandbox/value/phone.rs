@@ -60,6 +60,7 @@ pub(in crate::sandbox) fn write(out: &mut String, value: &Json<'_>) -> Result<()
     if digits.len() < 2 || input.chars().any(char::is_alphabetic) {
         return Err("invalid phone number: the phone number supplied is not a number".to_owned());
     }
+
     let country = country(input, &digits, &home)?;
     let national = national(input, &digits, country);
     let valid = country.lengths.contains(&national.len());
@@ -69,6 +70,7 @@ pub(in crate::sandbox) fn write(out: &mut String, value: &Json<'_>) -> Result<()
         national.clone()
     };
     let trunk = if valid { country.trunk } else { "" };
+
     let mut members = vec![
         ("countryCode", country.code.to_owned(), true),
         ("input", input.to_owned(), false),
@@ -83,6 +85,7 @@ pub(in crate::sandbox) fn write(out: &mut String, value: &Json<'_>) -> Result<()
     if !home.is_empty() {
         members.insert(1, ("defaultCountry", home, false));
     }
+
     out.push('{');
     for (name, text, is_number) in &members {
         write::member(out, name);

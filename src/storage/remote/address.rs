@@ -123,6 +123,7 @@ impl BucketAddress {
             let set = variables.iter().find_map(|name| std::env::var(name).ok());
             set.or_else(|| profile.get(setting).map(str::to_owned))
         };
+
         let mut options = client_options_from_environment("AWS_")?;
         if let Some(path) = or_profile(&["AWS_CA_BUNDLE"], "ca_bundle") {
             for certificate in read_pem_certificates(Path::new(&path))? {
@@ -141,6 +142,7 @@ impl BucketAddress {
         {
             options = options.with_allow_http(true);
         }
+
         let mut builder = AmazonS3Builder::from_env()
             .with_client_options(options)
             .with_bucket_name(&self.bucket)
@@ -154,6 +156,7 @@ impl BucketAddress {
         if features.checksums && chosen.is_none() {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
+
         if let Some(endpoint) = endpoint {
             check("endpoint", &endpoint)?;
             builder = builder.with_endpoint(endpoint);
@@ -162,6 +165,7 @@ impl BucketAddress {
             check("region", &region)?;
             builder = builder.with_region(region);
         }
+
         if !has_credentials_in_variables()
             && let Some((key, secret, token)) = profile.credentials()?
         {
@@ -172,6 +176,7 @@ impl BucketAddress {
                 .with_secret_access_key(secret);
             builder = token.map_or(builder.clone(), |token| builder.with_token(token));
         }
+
         Ok(builder)
     }
 }

@@ -74,12 +74,14 @@ fn parse_connection_string(text: &str) -> Result<Vec<(Key, String)>> {
         pairs.map(|(name, value)| (name.trim().to_ascii_lowercase(), value.trim())),
     );
     let get = |name: &str| pairs.get(name).copied().filter(|it| !it.is_empty());
+
     if get("usedevelopmentstorage").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
         return Ok(vec![
             (Key::AccountName, "devstoreaccount1".into()),
             (Key::UseEmulator, "true".into()),
         ]);
     }
+
     // The portal leaves the name of the account out of a string with a SAS token.
     let in_endpoint = || {
         get("blobendpoint")?
@@ -98,6 +100,7 @@ fn parse_connection_string(text: &str) -> Result<Vec<(Key, String)>> {
         return Err(Error::new(Kind::Usage, message)
             .with_hint("put the whole string in quotes, because a shell ends a command at `;`"));
     };
+
     let scheme = get("defaultendpointsprotocol").unwrap_or("https");
     let usual = format!(
         "{scheme}://{account}.blob.{}",
@@ -111,6 +114,7 @@ fn parse_connection_string(text: &str) -> Result<Vec<(Key, String)>> {
     ] {
         settings::check(setting, value)?;
     }
+
     let mut all = vec![
         (Key::AccountName, account),
         (kind, secret),

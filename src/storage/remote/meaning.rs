@@ -95,6 +95,7 @@ fn error_from_reply(
         StoreOperation::Write | StoreOperation::Remove => Kind::TargetRefused,
     };
     let credentials = service.credential_variable_names();
+
     let trouble = match reply.refusal_reason() {
         RefusalReason::WrongCredentials
             if service == ObjectStoreProvider::S3 && has_s3_session_token_expired() =>
@@ -103,6 +104,7 @@ fn error_from_reply(
         }
         trouble => trouble,
     };
+
     match trouble {
         RefusalReason::NoBucket => error(Kind::NotFound, "the bucket does not exist")
             .with_hint("check the name of the bucket and the endpoint, or create the bucket"),

@@ -267,6 +267,7 @@ impl Client {
         const TRIES: u32 = 3;
         let mut request = PageRequest { ..*request };
         let mut tries = 0;
+
         while tries < TRIES {
             let mut sample = PageRequest { ..request };
             let (listed, found) = tokio::join!(
@@ -295,6 +296,7 @@ impl Client {
             }
             tries += 1;
         }
+
         // gRPC leaves out expired objects, which REST still lists.
         if matches!(self.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
             && self
@@ -305,6 +307,7 @@ impl Client {
         {
             return Ok(Some(SameServerEvidence::Nothing));
         }
+
         let is_same = self.replication(request.collection).is_some()
             && self.grpc_shows_quorum_version(grpc, &request).await?;
         Ok(is_same.then_some(SameServerEvidence::Objects))

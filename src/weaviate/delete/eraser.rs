@@ -151,10 +151,12 @@ impl CollectionEraser {
                 batch.done += 1;
                 continue;
             }
+
             let most = self.lock_request_size_limit().most();
             let left = batch.keys[batch.done..].iter().take(most);
             let count = left.take_while(|key| key.tenant == first.tenant).count();
             let keys = &batch.keys[batch.done..batch.done + count];
+
             let dated = Box::pin(self.client.choose_deletion_time(
                 &self.name,
                 keys,
@@ -166,6 +168,7 @@ impl CollectionEraser {
                 batch.written_again.extend(dated.too_new);
                 continue;
             }
+
             let began = Instant::now();
             match self
                 .delete_by_id_filter(&first.tenant, keys, dated.time)
@@ -246,6 +249,7 @@ impl CollectionEraser {
             Some(tenant) => format!("batch/objects?tenant={tenant}"),
             None => "batch/objects".to_owned(),
         };
+
         let reply = self
             .client
             .send_json(Method::DELETE, &path, &body, TimeoutKind::Write)
@@ -260,6 +264,7 @@ impl CollectionEraser {
                 Ok(ids.len())
             };
         }
+
         let reply: DeleteReply = self.client.parse("delete a batch", &reply)?;
         let results = reply.results;
         if results.failed > 0 || results.successful != results.matches {
@@ -315,12 +320,15 @@ impl Sink for CollectionEraser {
         // The next try may come minutes after the listing.
         batch.is_repeated |= checked.is_err();
         checked?;
+
         self.spare_updated_objects(batch).await?;
+        // If the deletion fails, applications may write these objects again before the next try.
         batch.is_repeated = true;
         let deleted = self.delete_all(batch).await;
         if deleted.is_err() {
             self.identity.distrust();
         }
+
         match deleted {
             Err(error) if error.reaction() == Reaction::Suspect && !is_closed(&error) => {
                 if !batch.suspicion.grows_certain(&error) {
@@ -331,6 +339,7 @@ impl Sink for CollectionEraser {
             }
             done => self.client.explain_read_only(&self.name, done).await?,
         }
+
         let rejects: Vec<Reject> = batch
             .written_again
             .iter()
@@ -356,6 +365,7 @@ impl Sink for CollectionEraser {
             tenants: Vec::new(),
             written: Written::default(),
         };
+
         Ok(Applied {
             receipt,
             rejects,

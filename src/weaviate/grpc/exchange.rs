@@ -88,6 +88,7 @@ impl GrpcCallSettings {
             value.set_sensitive(true);
             request = request.header(AUTHORIZATION, value);
         }
+
         let mut transfer = Transfer::new(Route::Grpc, self.patience);
         let began = Instant::now();
         let _sending = self.link.track_request_in_flight();
@@ -95,6 +96,7 @@ impl GrpcCallSettings {
         let answered = response.is_ok().then(|| began.elapsed());
         self.link
             .record_request_speed(body[1].len(), transfer.upload_time, answered);
+
         let (head, mut body) = response.map_err(connection_error_status)?.into_parts();
         // A refusal has no message; its status is in the headers.
         if let Some(refusal) =
@@ -105,6 +107,7 @@ impl GrpcCallSettings {
         if head.status != StatusCode::OK || !is_grpc(&head.headers) {
             return Err(status_from_http_reply(head.status, &head.headers));
         }
+
         let mut reply = ReplyAssembler::new(self.limit, &self.buffers);
         reply.may_be_packed = head
             .headers
@@ -124,6 +127,7 @@ impl GrpcCallSettings {
         }
         let arrived = reply.message.as_ref().map_or(0, |(bytes, _)| bytes.len());
         self.link.record_reply_speed(arrived, began.elapsed());
+
         match status_from_headers(&trailers) {
             Some(status) if status.code() == Code::Ok => reply.message(),
             Some(refusal) => Err(refusal),

@@ -31,6 +31,7 @@ impl Client {
         };
         let asked = status.metadata().get("retry-after");
         let after = asked.and_then(|asked| parse_retry_after(asked.to_str().ok()?, None));
+
         if is_unauthorised(status) {
             return Error::new(
                 Kind::Unauthorised,
@@ -49,6 +50,7 @@ impl Client {
         {
             return transient("is not available").with_hint(certificates::GATEWAY_CERTIFICATE_HINT);
         }
+
         match status.code() {
             Code::PermissionDenied => Error::new(
                 Kind::Unauthorised,

@@ -143,6 +143,7 @@ impl Client {
             || connection.build_http_client(),
             |it| Ok(it.http.lock().clone()),
         )?;
+
         Ok(Client {
             base: connection.checked_base_url()?,
             role,

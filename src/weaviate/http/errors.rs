@@ -50,12 +50,14 @@ impl Client {
                 self.address()
             )));
         }
+
         if status.is_success() {
             self.has_answered.store(true, Ordering::Relaxed);
             self.shared.routes.has_rest.store(true, Ordering::Relaxed);
             self.key.note_accepted();
             return Ok(reply);
         }
+
         let said = reply.server_message();
         let message = |what: &str| {
             format!(

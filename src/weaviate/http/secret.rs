@@ -42,11 +42,13 @@ fn validate_secret<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
             hint,
         ));
     }
+
     let hint = "write the value alone, in one line of ASCII letters";
     let text = std::str::from_utf8(bytes)
         .map_err(|_| unusable_secret_error(what, "is not UTF-8", hint))?;
     let text = text.strip_suffix('\n').unwrap_or(text);
     let text = text.strip_suffix('\r').unwrap_or(text);
+
     let first = text.get(..7).unwrap_or_default();
     if text.trim().is_empty() {
         return Err(unusable_secret_error(
@@ -79,6 +81,7 @@ fn validate_secret<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
             hint,
         ));
     }
+
     Ok(text)
 }
 

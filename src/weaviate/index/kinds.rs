@@ -109,6 +109,7 @@ impl VectorIndex {
         let is_graph = matches!(kind, "hnsw" | "dynamic");
         let distance = settings["distance"].as_str().unwrap_or("cosine");
         let cutoff = graph["flatSearchCutoff"].as_u64();
+
         let looks_up = kind == "flat" || is_graph && (!is_on(multi) || is_on(&multi["muvera"]));
         let is_quantized = ["pq", "sq", "bq", "rq"]
             .iter()
@@ -121,6 +122,7 @@ impl VectorIndex {
             (is_quantized, "it is quantized"),
             (is_sparse, "its `maxConnections` is below 16"),
         ];
+
         VectorIndex {
             name,
             is_graph,

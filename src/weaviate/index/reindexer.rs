@@ -295,9 +295,11 @@ impl Reindexer {
         keys: &[Key],
         stuck: &mut Vec<Key>,
     ) -> Result<BTreeMap<Key, Error>> {
+        // A replica that is down would still lack these objects in its indexes afterwards.
         self.client
             .expect_all_replicas_up(&self.name, &keys[0].tenant)
             .await?;
+
         let indexes = self.indexes();
         let mut nudged = Vec::new();
         let mut failed = BTreeMap::new();
@@ -322,6 +324,8 @@ impl Reindexer {
                 Err(error) => failed.extend([(key.clone(), error)]),
             }
         }
+
+        // The nudges are recorded before they are sent, so that a later attempt can undo one that a crash has left.
         if !nudged.is_empty() {
             self.update_and_save_state(|doubts| {
                 for (points, _, nudge) in &nudged {
@@ -330,6 +334,7 @@ impl Reindexer {
                 }
             })?;
         }
+
         let sent = run_all_to_completion(&nudged, |(points, index, _)| {
             self.flip_bit_and_restore(points, index)
         })
@@ -341,6 +346,7 @@ impl Reindexer {
                 Err(error) => failed.extend([(points.key, error)]),
             }
         }
+
         self.mark_indexed(keys.iter().filter(|key| !failed.contains_key(key)))?;
         Ok(failed)
     }

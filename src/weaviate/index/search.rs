@@ -47,6 +47,7 @@ impl IndexQuery<'_> {
         const MULTI_FP32: u64 = 2;
         const WITHIN_GEO_RANGE: u64 = 9;
         const FIXED_32: u32 = 5;
+
         let page = PageRequest {
             collection: self.collection,
             tenant: self.tenant,
@@ -58,6 +59,7 @@ impl IndexQuery<'_> {
             // The parts of a repeated message are merged.
             message.add_message(21, |metadata| metadata.add_bool(5, true));
         }
+
         if let Index::Geo(property) = self.index {
             message.add_message(40, |filter| {
                 filter.add_number(1, WITHIN_GEO_RANGE);
@@ -74,6 +76,7 @@ impl IndexQuery<'_> {
         } else if !self.among.is_empty() {
             add_id_filter(&mut message, self.among);
         }
+
         if let Index::Vector(name) = self.index {
             let bytes = self.near.bytes();
             message.add_message(43, |near| {
@@ -89,6 +92,7 @@ impl IndexQuery<'_> {
                 }
             });
         }
+
         message.into()
     }
 
@@ -146,6 +150,7 @@ impl Client {
             };
             return Ok((0..page.len()).map(hit).collect());
         }
+
         let reply = self.graphql(&query.graphql()).await?;
         if reply.status.is_client_error() {
             return Err(self
@@ -155,6 +160,7 @@ impl Client {
                     "a search needs GraphQL or gRPC; {CHECK_GRPC_URL_HINT}"
                 )));
         }
+
         let value: Value = self.parse("search", &reply)?;
         if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {
             let address = self.address();
@@ -167,6 +173,7 @@ impl Client {
                 )
                 .await);
         }
+
         let hit = |it: &Value| {
             let it = &it["_additional"];
             Some(Hit {

@@ -430,6 +430,7 @@ impl CollectionSource {
         let mut bytes = 0;
         let tenants = self.tenants_from(from, until);
         let mut early = PrefetchedTenantReplies::default();
+
         for (at, tenant) in tenants.iter().enumerate() {
             loop {
                 let after = position
@@ -440,6 +441,7 @@ impl CollectionSource {
                     .filter(|until| until.tenant == *tenant)
                     .map(|until| until.id);
                 let room = budget.objects.saturating_sub(objects).max(1);
+
                 if !counts.is_empty() && early.is_empty() && after.is_none() {
                     let small = self.prefetch_small_tenants(&tenants[at..], counts, until, room);
                     early = erased(small).await;
@@ -459,6 +461,7 @@ impl CollectionSource {
                             .await,
                     )
                 };
+
                 let mut page = match listed {
                     Ok(page) => page,
                     // Keep what was read. If the error is permanent, the next page reports it.
@@ -467,6 +470,7 @@ impl CollectionSource {
                     }
                     Err(error) => return Err(error),
                 };
+
                 let read = page.returned_count();
                 check_page_follows_cursor(&page, position.as_ref())?;
                 let within = page
@@ -484,6 +488,7 @@ impl CollectionSource {
                 // Objects beyond the range do not count for the size of the page.
                 let size = page.bytes() / page.len().max(1) * within;
                 page.truncate(within);
+
                 // All objects of a page may have been deleted in the meantime. The next page starts after them
                 // nevertheless.
                 if last.is_some() {
@@ -494,6 +499,7 @@ impl CollectionSource {
                     bytes += size;
                     pages.push(page);
                 }
+
                 if is_tenant_read {
                     position = Some(cursor_after_tenant(tenant, until));
                     break;
@@ -504,12 +510,14 @@ impl CollectionSource {
                     return Ok(combine_pages(pages, position, bytes, false));
                 }
             }
+
             let is_full = objects >= budget.objects || bytes >= budget.bytes;
             // Replies that have arrived are kept, although their objects may be larger than expected.
             if is_full && early.is_empty() && at + 1 < tenants.len() {
                 return Ok(combine_pages(pages, position, bytes, false));
             }
         }
+
         Ok(combine_pages(pages, position, bytes, true))
     }
 }

@@ -85,6 +85,7 @@ impl ReferenceSink {
                 lookout.note_append_request(&object.links.key);
             }
         }
+
         let links: Vec<&ObjectReferences> =
             chosen.iter().map(|at| &batch.objects[*at].links).collect();
         let count = links.iter().map(|links| links.count()).sum();
@@ -104,6 +105,7 @@ impl ReferenceSink {
                 return Err(error);
             }
         };
+
         self.portion.lock().went_well(count, began.elapsed());
         for at in chosen {
             let object = &mut batch.objects[*at];

@@ -331,6 +331,7 @@ impl ReferenceSink {
             ReferenceWriteState::Replacing(next) => next,
             ReferenceWriteState::Unproven | ReferenceWriteState::Settled => return Ok(()),
         };
+
         let mut later = None;
         while let Some(list) = object.links.lists.get(next) {
             object.state = ReferenceWriteState::Replacing(next);
@@ -338,6 +339,7 @@ impl ReferenceSink {
                 object.give_up(OBJECT_REWRITTEN_REASON);
                 return Ok(());
             }
+
             let faults = object.links.faults.len();
             let replaced = self
                 .client
@@ -356,6 +358,7 @@ impl ReferenceSink {
                 object.give_up(OBJECT_REWRITTEN_REASON);
                 return Ok(());
             };
+
             match answer {
                 ReferenceWriteOutcome::Done => {
                     if object.links.faults.len() > faults {
@@ -383,6 +386,7 @@ impl ReferenceSink {
                 }
             }
         }
+
         object.state = ReferenceWriteState::Unproven;
         self.written.fetch_add(1, Ordering::Relaxed);
         Ok(())

@@ -137,12 +137,14 @@ impl Client {
     ) -> Result<Option<Bytes>> {
         let settings = collection.settings();
         let mut refusal = None;
+        // With `DeleteOnConflict`, a read above level ONE would delete a live object that has an older tombstone.
         if !settings.deletes_on_conflict {
             match self.fetch_at_level(level, request).await {
                 Err(error) if is_consistency_failure(&error) => refusal = Some(error),
                 shown => return shown,
             }
         }
+
         let Some(poll) = self.fetch_each_replica_version(collection, request).await? else {
             let Some(refusal) = refusal else {
                 collection.evidence.lock().is_unchecked = true;
@@ -152,6 +154,7 @@ impl Client {
                 "grant the key read_cluster, or pass the address of each node with --node-url",
             ));
         };
+
         let holders = poll.holder_count();
         let answers = poll.answer_count();
         let majority = settings.majority().max(answers / 2 + 1);
@@ -165,6 +168,7 @@ impl Client {
                 ))?,
             }
         }
+
         let says = |words| {
             refusal
                 .as_ref()
@@ -174,6 +178,7 @@ impl Client {
         let exists = says(OBJECT_IS_NEWER_TEXT)
             || !says(DELETION_IS_NEWER_TEXT) && answers - holders < majority;
         let newest = if exists { poll.newest() } else { None };
+
         if let Some(node) = poll.outdated_node() {
             collection.record_replica_disagreement(request.key);
             let is_old = newest.is_some_and(|it| self.had_time_to_replicate(it.updated));
@@ -186,6 +191,7 @@ impl Client {
                     Some(format!("`{node}` lacks object {}", request.key));
             }
         }
+
         Ok(newest.map(|version| version.body.clone()))
     }
 
@@ -214,10 +220,12 @@ impl Client {
         if ways.is_empty() {
             return Ok(None);
         }
+
         let mut asked = FuturesUnordered::new();
         for (client, node, query) in &ways {
             asked.push(async move { (*node, client.fetch_raw_object(request, query).await) });
         }
+
         let mut poll = ReplicaVersions::default();
         // Nodes without a replica fail, and only after many attempts.
         while poll.answer_count() < collection.settings().most

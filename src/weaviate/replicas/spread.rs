@@ -179,6 +179,7 @@ impl Client {
         effect: ObjectChangeKind,
     ) -> Result<Option<Key>> {
         let name = &collection.name;
+        // With `DeleteOnConflict`, a read above level ONE would delete a live object that has an older tombstone.
         if !collection.settings().deletes_on_conflict {
             match self
                 .fetch_at_level(
@@ -192,6 +193,7 @@ impl Client {
                 Err(error) => return Err(error),
             }
         }
+
         let Some(poll) = self.poll_all_replicas(collection, key).await? else {
             return Ok(None);
         };
@@ -203,6 +205,7 @@ impl Client {
             (ObjectChangeKind::Deleted, Some(_)) => self.delete_object(name, key).await?,
             _ => return Ok(None),
         }
+
         // The reply comes as soon as a quorum has the write, so the last replica may need a moment.
         for _ in 0..MAX_POLLS_AFTER_REWRITE {
             let poll = self

@@ -166,6 +166,7 @@ impl CollectionSink {
         let mut suspects = Vec::new();
         // A stack of ranges, so that finished objects stay finished if the attempt is interrupted.
         let mut ranges = batch.unsettled_ranges();
+
         while let Some(range) = ranges.pop() {
             let range = self.take_request_sized_range(batch, range, &mut ranges);
             let limit = &self.size_limits[batch.request.protocol() as usize];
@@ -174,10 +175,12 @@ impl CollectionSink {
                 push_both_halves(range, &mut ranges);
                 continue;
             }
+
             if batch.skip_externally_changed(range.clone()).await? {
                 ranges = batch.unsettled_ranges();
                 continue;
             }
+
             let began = Instant::now();
             let Err(error) = self.send(batch, range.clone()).await else {
                 if batch.settled[range.clone()].contains(&None) {
@@ -190,6 +193,7 @@ impl CollectionSink {
                 batch.time_outs.clear();
                 continue;
             };
+
             let shrinks = if error.is_time_out() {
                 self.pace.lock().lost(bytes, began.elapsed())
             } else {
@@ -209,11 +213,13 @@ impl CollectionSink {
                 // With a margin, because the next batch has nearly the same size.
                 limit.fetch_min((bytes / 4 * 3).max(MIN_PROXY_SIZE_LIMIT), Ordering::Relaxed);
             }
+
             if error.is_object_limit() && batch.lookout.is_some() && range.len() > 1 {
                 // The server counts overwrites as new objects, so there may be room for fewer.
                 push_both_halves(range, &mut ranges);
                 continue;
             }
+
             let is_suspicious = batch.suspicion.grows_certain(&error);
             match error.reaction() {
                 Reaction::Split | Reaction::TooLarge if range.len() == 1 => {
@@ -228,6 +234,7 @@ impl CollectionSink {
                 _ => return Err(error),
             }
         }
+
         self.reject_objects_causing_failure(batch, suspects).await
     }
 
@@ -383,9 +390,12 @@ impl CollectionSink {
         if !displaced.is_empty() && batch.skip_externally_changed(range.clone()).await? {
             return Ok(());
         }
+
         let outcomes = self.store(&mut batch.request, &range).await;
         if let Some(error) = outcomes.as_ref().err().filter(|it| it.is_transient()) {
             self.client.note_refusing_replica(error);
+            // The server may have stored these objects without indexing them, which a plain repetition would not
+            // change.
             batch.mark_range_for_reindex(range.clone());
             batch.displacements = match error.reaction() {
                 // Further writes would blur the search for the object that causes it.
@@ -395,6 +405,7 @@ impl CollectionSink {
                     .saturating_sub((!displaced.is_empty()).into()),
             };
         }
+
         let outcomes = outcomes?;
         if !displaced.is_empty() {
             batch.displacements = MAX_FAILED_REINDEX_ATTEMPTS;
@@ -403,6 +414,7 @@ impl CollectionSink {
             let refused = self.client.refusal_error(reason);
             return Err(refused.with_reaction(Reaction::Split));
         }
+
         let accepted = outcomes
             .iter()
             .filter(|outcome| **outcome == ObjectWriteOutcome::Accepted)
@@ -413,6 +425,7 @@ impl CollectionSink {
             let ready = self.client.fail_if_any_node_loading("").await;
             ready.inspect_err(|_| batch.mark_range_for_reindex(range.clone()))?;
         }
+
         self.accepted.fetch_add(accepted as u64, Ordering::Relaxed);
         for (index, outcome) in range.clone().zip(outcomes) {
             batch.settled[index] = match outcome {

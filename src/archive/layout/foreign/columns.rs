@@ -199,6 +199,7 @@ impl ObservedColumns {
             None if is_full => return,
             _ => {}
         }
+
         let conversion = mapping.conversion(context);
         let dimensions = conversion.convert_to_vector(value).ok().and_then(|vector| {
             let mut buffer = Vec::new();
@@ -219,6 +220,7 @@ impl ObservedColumns {
             Some(b'n') => "empty",
             _ => "number",
         };
+
         let mut column = ObservedColumn {
             sample: short_excerpt(value).to_owned(),
             context,
@@ -277,6 +279,7 @@ impl ObservedColumns {
                 self.names_for_message()
             ))
         };
+
         let flags = [
             ("--id-column", &reading.id_column),
             ("--vector-column", &reading.vector_column),
@@ -291,6 +294,7 @@ impl ObservedColumns {
                 return Err(missing(flag, name));
             }
         }
+
         if let Some(name) = columns
             .renames
             .keys()
@@ -298,6 +302,7 @@ impl ObservedColumns {
         {
             return Err(missing("--column", name));
         }
+
         let filled = self
             .by_name
             .iter()
@@ -365,6 +370,7 @@ impl ObservedColumns {
         let mut ids = find(ColumnTarget::Id);
         let vectors = find(ColumnTarget::Vector);
         let holder = find(ColumnTarget::Properties);
+
         strange.retain(|(_, column, target)| match target {
             _ if column.kind == "empty" => false,
             ColumnTarget::Property(name) => {
@@ -372,6 +378,7 @@ impl ObservedColumns {
             }
             target => *target == ColumnTarget::Unknown,
         });
+
         let mut advice = FlagSuggestions::default();
         let mut offer = |flag: &str, fits: &dyn Fn(&str, &ObservedColumn) -> bool| {
             let at = strange
@@ -383,6 +390,7 @@ impl ObservedColumns {
                 .push(format!("{flag} {}", column_as_shell_word(name)));
             Some(column)
         };
+
         let holds_properties = |name: &str, column: &ObservedColumn| {
             let is_within = |property: &String| column.sample.contains(&format!("\"{property}\":"));
             column.kind == "object"
@@ -402,6 +410,7 @@ impl ObservedColumns {
                 column.may_be_vector()
             });
         }
+
         advice.supplies_ids = lacks_ids && ids.is_some();
         let has_other_ids =
             ids.is_some_and(|it| !is_uuid(&it.sample) && matches!(it.kind, "text" | "number"));
@@ -409,6 +418,7 @@ impl ObservedColumns {
             advice.supplies_ids = true;
             advice.flags.push("--derive-ids".to_owned());
         }
+
         strange.retain(|(name, _, _)| {
             !(names_properties && DUMP_METADATA_NAMES.contains(&name.as_str()))
         });
@@ -421,6 +431,7 @@ impl ObservedColumns {
         advice.other = invalid
             .or(undeclared)
             .map(|(name, _, _)| column_as_shell_word(name));
+
         advice.names_properties = names_properties;
         advice.derives_ids = mapping.file_options.reading.derive_ids;
         advice
@@ -501,6 +512,7 @@ impl ObservedColumns {
                 short_excerpt(name)
             ));
         }
+
         let keys = if has_derived_ids {
             self.unstored_id_column(mapping)
         } else {
@@ -512,6 +524,7 @@ impl ObservedColumns {
                 "the keys of the objects are {UNSTORED_ID_COLUMN_REASON}"
             ));
         }
+
         let mut plan = ColumnPlan {
             named: self.property_and_vector_names(mapping),
             undeclared: self.undeclared_property_types(mapping, keys),
@@ -520,12 +533,14 @@ impl ObservedColumns {
                 .cloned(),
             ..ColumnPlan::default()
         };
+
         let mut times = Vec::new();
         for (name, column) in &self.by_name {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let shown = shown_column(name);
             let dimensions = column.dimensions_suffix();
             let is_vector = matches!(target, ColumnTarget::Vector | ColumnTarget::NamedVector(_));
+
             if is_vector
                 && column.kind == "bytes"
                 && mapping.file_options.columns.vector_type.is_none()
@@ -535,6 +550,7 @@ impl ObservedColumns {
                      another type"
                 ));
             }
+
             plan.properties.extend(also.clone());
             match &target {
                 _ if column.kind == "empty" => {}
@@ -550,22 +566,26 @@ impl ObservedColumns {
                 ColumnTarget::Property(name) => plan.properties.extend([name.clone()]),
                 _ => {}
             }
+
             // Other names than those of the server may be data of the user.
             let is_time = matches!(target, ColumnTarget::Created | ColumnTarget::Updated);
             if is_time && !name.ends_with("Unix") && column.kind != "empty" {
                 times.push(name);
             }
+
             let mut words = self.describe_target(mapping, name, column, target, notes, doubts);
             words.extend(also.map(|name| format!(" and {}", describe_property(mapping, &name))));
             plan.lines
                 .push(format!("{shown} ({}) -> {words}", column.kind));
         }
+
         if !times.is_empty() {
             notes.push(format!(
                 "left out, because the server sets the times of an object: {}",
                 list_first_names_for_message(times.into_iter())
             ));
         }
+
         plan.advice = self.suggest_flags(mapping);
         plan
     }

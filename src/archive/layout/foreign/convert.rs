@@ -249,6 +249,7 @@ impl Converter {
                 short_excerpt(&given)
             )
         });
+
         let mut parts = MembersByMeaning::default();
         let (index, others) = members.split_at(usize::from(row.has_index).min(members.len()));
         let mut of_index = context;
@@ -258,6 +259,7 @@ impl Converter {
         let mut within = context;
         within.is_inner = true;
         parts.assign(&self.mapping, &inner.unwrap_or_default(), within, &mut seen)?;
+
         let extra = parts
             .extra
             .filter(|it| *it != "null")
@@ -300,6 +302,7 @@ impl Converter {
                     conversion.convert_to_plain_text(it)
                 })
                 .is_ok_and(|key| ObjectId::parse(key.trim()).is_err());
+
         let fault = row.fault.clone().or(id_fault).or(fault).map(|fault| {
             if row.origin.is_table() {
                 format!("{}: {fault}", row.describe_position())
@@ -311,6 +314,7 @@ impl Converter {
             fault.map_or_else(|| self.convert_properties(row, &parts, conversion), Err);
         let has_data = |(_, value): &&RawJsonMember<'_>| !matches!(*value, "null" | "{}" | "[]");
         let unknown = parts.unknown.iter().filter(has_data);
+
         let mut converted = ConvertedObject {
             line: Cow::Borrowed(&row.text),
             refusal: None,
@@ -329,6 +333,7 @@ impl Converter {
         if seen.is_some() && !self.is_written_by_server(row, conversion) {
             converted.missing = parts.missing_value_placeholders();
         }
+
         if let Ok(properties) = &properties
             && !row.origin.is_table()
             && converted.flat.is_none()
@@ -339,6 +344,7 @@ impl Converter {
             }
             return Ok(converted);
         }
+
         let mut line = JsonObjectWriter::default();
         line.add_string_member("id", &id.to_string());
         converted.refusal = self.add_members(row, &parts, properties, conversion, &mut line)?;
@@ -489,6 +495,7 @@ impl Converter {
                 Err(reason) => return Err(row.rejection_message(column, &reason)),
             }
         }
+
         let exact = std::mem::take(&mut names);
         for ((column, value), name) in &parts.properties {
             if exact.contains(name) {
@@ -497,6 +504,7 @@ impl Converter {
             if !names.insert(name) {
                 return Err(format!("it has the property `{name}` twice"));
             }
+
             let declared = if self.converts {
                 self.mapping.property(name)
             } else {
@@ -514,6 +522,7 @@ impl Converter {
                     || may_be_rounded(&property.data_type)
                     || property.data_type == DataType::Date && conversion.coerce_dates
             });
+
             let respelled = if let Some(declared) = declared
                 && property.is_none()
                 && row.origin == ValueOrigin::Json
@@ -527,6 +536,7 @@ impl Converter {
             } else {
                 None
             };
+
             match respelled.map_or_else(|| conversion.convert_to_property(value, property), Ok) {
                 Ok(converted) if converted == "null" && *value != "null" => {}
                 Ok(converted) => all.add_raw_member(name, Some(&converted)),
@@ -534,6 +544,7 @@ impl Converter {
                 Err(reason) => return Err(row.rejection_message(column, &reason)),
             }
         }
+
         Ok(all.close())
     }
 
@@ -565,6 +576,7 @@ impl Converter {
                 }
             }
         }
+
         let mut unnamed = None;
         match parts.vector {
             None | Some("null") => {}
@@ -578,6 +590,7 @@ impl Converter {
                 }
             },
         }
+
         let mut vectors = Vec::new();
         for (name, vector) in given {
             match conversion.convert_to_vector(vector) {
@@ -586,6 +599,7 @@ impl Converter {
                 Err(reason) => return Ok(Some(row.rejection_message(&name, &reason))),
             }
         }
+
         // Clients call the vector without a name `default`.
         if self.mapping.named_vectors.is_empty()
             && let Some(at) = vectors.iter().position(|(name, _)| name == "default")
@@ -602,6 +616,7 @@ impl Converter {
             }
             unnamed = Some(vector);
         }
+
         // Some programs repeat one of the named vectors without its name.
         if self.mapping.has_one_kind_of_vectors
             && !self.mapping.named_vectors.is_empty()
@@ -621,6 +636,7 @@ impl Converter {
                 )));
             }
         }
+
         line.add_raw_member("vector", unnamed.as_deref());
         if !vectors.is_empty() {
             let mut all = JsonObjectWriter::default();

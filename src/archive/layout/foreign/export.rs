@@ -110,6 +110,7 @@ impl ExportedCollection {
         let mut shards = BTreeMap::new();
         let mut assigned = Vec::new();
         let mut exported = 0;
+
         for (name, _) in storage.list(folder.trim_end_matches('/'))? {
             let key = format!("{folder}{name}");
             if name == EXPORT_METADATA_FILE
@@ -134,6 +135,7 @@ impl ExportedCollection {
                     assigned.extend(own.map(|shard| (node.clone(), shard)));
                 }
             }
+
             if !name.starts_with(&format!("{collection}_")) || !name.ends_with(".parquet") {
                 continue;
             }
@@ -151,6 +153,7 @@ impl ExportedCollection {
             }
         }
         export.files.sort();
+
         assigned.retain(|(_, shard)| !shards.contains_key(shard));
         if let Some((node, shard)) = assigned.first() {
             let count = counted(assigned.len() as u64, "shard");
@@ -158,6 +161,7 @@ impl ExportedCollection {
                 "the export lacks {count}, such as `{shard}` of node `{node}`"
             ));
         }
+
         export.check_against_status_files(&shards, exported);
         export.shards = shards.into_keys().collect();
         Ok(export)

@@ -40,6 +40,7 @@ impl InputFile {
         let handle = at.storage.read(&at.key)?;
         let length = handle.length()?;
         let extension = table::extension_without_compression(&at.key);
+
         // Without the name of a table, its whole header is needed.
         let size = if TABLE_EXTENSIONS.contains(&extension.as_str()) {
             2 << 10
@@ -51,6 +52,7 @@ impl InputFile {
         // Those who read the text report what is wrong with it.
         let read = text.take(size as u64).read_to_end(&mut start);
         none_if_malformed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
+
         let unsupported = |what: &str, hint: &str| {
             Err(Error::new(Kind::Incompatible, format!("the file is {what}")).with_hint(hint))
         };
@@ -83,6 +85,7 @@ impl InputFile {
             }
             _ => InputFileFormat::Json,
         };
+
         Ok(InputFile {
             name: at.key.rsplit('/').next().unwrap_or_default().to_owned(),
             at,

@@ -61,9 +61,11 @@ impl FolderEntries {
                 _ => found.others.push(path),
             }
         }
+
         if !found.tables.is_empty() {
             return Ok(found);
         }
+
         if is_of_server {
             return Err(incompatible_folder_error(
                 "this is the data folder of a Weaviate server, which only a server can read",
@@ -86,6 +88,7 @@ impl FolderEntries {
                  files, and put all files into one folder",
             ));
         }
+
         Ok(found)
     }
 

@@ -116,6 +116,7 @@ fn parquet_files() -> Vec<Vec<u8>> {
     map.keys().append_value("i");
     map.values().append_value(1);
     map.append(true).unwrap();
+
     let columns: Vec<(&str, ArrayRef)> = vec![
         ("n", Arc::new(Float64Array::from(vec![1.5]))),
         ("n", Arc::new(decimal.unwrap())),
@@ -149,6 +150,7 @@ fn parquet_files() -> Vec<Vec<u8>> {
             )])),
         ),
     ];
+
     let id: ArrayRef = Arc::new(StringArray::from(vec![ID]));
     let index = r#"{"index_columns":[{"name":null,"start":5,"stop":7,"step":2}]}"#;
     let file = |column| parquet_file(vec![("id", id.clone()), column], ("pandas", index));

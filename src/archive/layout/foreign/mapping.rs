@@ -269,6 +269,7 @@ impl ColumnMapping {
             columns.renames.get(column)
         };
         let name = renamed.map_or(column, String::as_str);
+
         let is_of_server = self.conversion(context).is_of_server && !context.origin.is_table();
         let own_names = if context.is_inner {
             ArchiveColumnRecognizer::default()
@@ -283,6 +284,7 @@ impl ColumnMapping {
         } else {
             self.declared_property_name(name, !is_of_server)
         };
+
         let is_named =
             |flag: &Option<String>| flag.as_deref().is_some_and(|it| it == column || it == name);
         let may_be_reserved = !context.is_inner || renamed.is_some();
@@ -298,6 +300,7 @@ impl ColumnMapping {
                     && (declared.is_none() || context.origin == ValueOrigin::Parquet)
             }
         };
+
         if let Some(SpecialArchiveColumn::Exact(property)) = own_names.classify_column(column) {
             // It follows the column of its property, if that is renamed or left out.
             let mut renames = columns.renames.iter();
@@ -316,6 +319,7 @@ impl ColumnMapping {
                 ),
             };
         }
+
         let target = match declared {
             _ if is_named(&reading.id_column) => return (ColumnTarget::Id, declared),
             _ if is_named(&reading.vector_column) => return (ColumnTarget::Vector, declared),

@@ -264,16 +264,19 @@ impl DocumentStructure {
                 }
             };
         }
+
         if path.len() > MAX_DEPTH {
             self.skipped.push(format!("`{}`", path.join(".")));
             return read_unchecked_value(text, &mut Vec::new());
         }
+
         text.token(b'{')?;
         text.peek_token()?;
         let start = text.position();
         if text.peek_token()? == Some(b'}') {
             return self.scan_object_list(text, start, ListShape::Map, path, converter);
         }
+
         let mut name = read_member_name(text)?;
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
@@ -289,6 +292,7 @@ impl DocumentStructure {
             list.add(converter, &first)?;
             return self.scan_rest_of_list(text, list, converter);
         }
+
         self.has_column |= path.len() == 1 && name.parse::<u64>().is_ok();
         loop {
             match text.peek_token()? {

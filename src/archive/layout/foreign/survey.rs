@@ -248,6 +248,7 @@ impl ForeignFileAnalysis {
         } else {
             Header::parse_foreign_metadata(metadata, definition, &mut foreign.notes)?
         };
+
         let mut doubts = Vec::new();
         if let SourceKind::Export(export) = &source.kind {
             doubts.clone_from(&export.doubts);
@@ -259,6 +260,7 @@ impl ForeignFileAnalysis {
             &file_options.columns.siblings,
             &mut doubts,
         )?;
+
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
             let message = "this is not an archive: it has neither a schema nor a list of objects";
             return Err(Error::new(Kind::Incompatible, message).with_nothing_written());
@@ -269,6 +271,7 @@ impl ForeignFileAnalysis {
                 .columns
                 .check_flagged_columns_exist(&mapping, is_defined)?;
         }
+
         let mut columns = findings.columns.plan(
             &mapping,
             findings.has_derived_ids,
@@ -284,6 +287,7 @@ impl ForeignFileAnalysis {
         {
             columns.lines.clear();
         }
+
         foreign.notes.extend(notes_about_files(
             &source,
             &unread_files_with_rows,
@@ -291,6 +295,7 @@ impl ForeignFileAnalysis {
         ));
         foreign.notes.extend(findings.missing_values_note(&mapping));
         doubts.extend(unread_files_warning(&unread_files_with_rows));
+
         if findings.objects > 0 {
             header.contents = Contents::Full;
         }
@@ -303,6 +308,7 @@ impl ForeignFileAnalysis {
                 foreign.notes.extend(findings.flat_objects_note());
             }
         }
+
         let unread = doubts
             .iter()
             .cloned()
@@ -318,6 +324,7 @@ impl ForeignFileAnalysis {
         if header.contents == Contents::Full && is_empty && total == 0 {
             doubts.push("the document has no objects".to_owned());
         }
+
         let mut doubts_beside_objects = Vec::new();
         if !is_ours {
             foreign.take_tenants_and_aliases(
@@ -327,11 +334,13 @@ impl ForeignFileAnalysis {
             );
         }
         doubts.extend_from_slice(&doubts_beside_objects);
+
         let wrong_class = findings
             .named_collections
             .clone()
             .summarize_other_classes(&header.collection);
         doubts.extend(wrong_class.warning());
+
         Ok(ForeignFileAnalysis {
             doubt: (!doubts.is_empty()).then(|| doubts.join("; ")),
             doubt_beside_objects: (!doubts_beside_objects.is_empty())
@@ -403,6 +412,7 @@ fn take_lists_of_collection(
         .lists
         .iter()
         .any(|it| it.findings.objects > 0 && is_proper(it));
+
     let mut total = 0;
     for list in std::mem::take(&mut outline.lists) {
         let count = list.place.count;
@@ -434,6 +444,7 @@ fn take_lists_of_collection(
             ListOwner::Other(_) | ListOwner::Unknown => {}
         }
     }
+
     if let Some(key) = &outline.first_key
         && places.is_empty()
         && total == 0
@@ -447,6 +458,7 @@ fn take_lists_of_collection(
         let error = Error::new(Kind::Incompatible, message).with_nothing_written();
         return Err(error.with_remedy(Remedy::DescribeFile, hint));
     }
+
     if total == 0 && !(elsewhere.is_empty() && outline.unknown.is_empty()) {
         elsewhere.append(&mut outline.unknown);
         return Err(Error::new(
@@ -459,6 +471,7 @@ fn take_lists_of_collection(
         .with_nothing_written()
         .with_hint("the objects of a document are a list with the name `objects`; `jq '{objects: .NAME}' FILE` takes them from another member"));
     }
+
     elsewhere.append(&mut outline.skipped);
     if !elsewhere.is_empty() {
         doubts.push(format!("not restored: {}", join_first_few(&elsewhere)));

@@ -64,6 +64,7 @@ pub(super) fn refuse_lines_above_header(
                 .map(|it| it.name.to_lowercase()),
         );
     }
+
     let needs_ids = !reading.derive_ids || reading.id_column.is_some();
     let is_known = |name: &&str| {
         if !needs_ids {
@@ -74,6 +75,7 @@ pub(super) fn refuse_lines_above_header(
                 .get(*name)
                 .is_some_and(|new| is_id_column(new, reading))
     };
+
     let text = String::from_utf8_lossy(start).replace("\r\n", "\n");
     let lines = (1..).zip(text.trim_start_matches('\u{feff}').split(['\r', '\n']));
     let mut lines = lines
@@ -302,6 +304,7 @@ impl<R: Read> CsvReader<R> {
         self.row_line = self.line;
         let mut place = CellParserState::CellStart;
         let mut opened = self.line;
+
         loop {
             if self.size > MAX_ROW_BYTES {
                 let message = format!(
@@ -311,6 +314,7 @@ impl<R: Read> CsvReader<R> {
                 );
                 return Err(Error::new(Kind::Incompatible, message));
             }
+
             if matches!(place, CellParserState::Quoted | CellParserState::Unquoted) {
                 self.copy_until_delimiter(if place == CellParserState::Quoted {
                     b'"'
@@ -318,6 +322,7 @@ impl<R: Read> CsvReader<R> {
                     self.separator
                 })?;
             }
+
             let Some(byte) = self.peek()? else {
                 self.ends.push(self.bytes.len());
                 return if place == CellParserState::Quoted {
@@ -326,10 +331,12 @@ impl<R: Read> CsvReader<R> {
                     Ok(false)
                 };
             };
+
             self.input.consume(1);
             self.size += 1;
             let ends_line = byte == b'\n' || byte == b'\r' && self.peek()? != Some(b'\n');
             self.line += u64::from(ends_line);
+
             place = match (place, byte) {
                 (CellParserState::CellStart, b'"') => {
                     opened = self.line;

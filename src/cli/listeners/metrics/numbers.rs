@@ -136,6 +136,7 @@ impl MetricsRegistry {
             "Bytes of these objects as they were stored or sent",
             self.bytes.clone(),
         );
+
         registry.register(
             "elysiactl_retries",
             "Retries of this process by reason: timeout, server_error or unavailable",
@@ -151,6 +152,7 @@ impl MetricsRegistry {
             "Time from the end of a batch until it is durable in the journal",
             self.commit_seconds.clone(),
         );
+
         registry.register(
             LAST_SUCCESS_METRIC,
             "When the last complete job of a collection ended, in Unix time",
@@ -166,6 +168,7 @@ impl MetricsRegistry {
             "When a backup first selected a collection, in Unix time",
             self.first_attempts.clone(),
         );
+
         registry.register(
             DRILL_SECONDS_METRIC,
             "Time that the last drill needed until the collection could be searched",
@@ -176,6 +179,7 @@ impl MetricsRegistry {
             "The lowest recall@10 among the vectors of a collection in its last drill",
             self.drill_recalls.clone(),
         );
+
         registry.register(
             "elysiactl_differential_objects",
             "Objects of a differential archive by state: stored, deleted or unchanged",
@@ -186,6 +190,7 @@ impl MetricsRegistry {
             "Bytes of its base that a differential archive has not stored again",
             self.saved_bytes.clone(),
         );
+
         registry.register(
             STANDBY_SYNCED_METRIC,
             "When the last complete sync started, in Unix time; the standby has every earlier write",
@@ -196,6 +201,7 @@ impl MetricsRegistry {
             "The time from then until the end of the last sync, complete or not",
             self.lags.clone(),
         );
+
         registry.register(
             "elysiactl_memory_bytes",
             "Memory that this process uses",
@@ -206,6 +212,7 @@ impl MetricsRegistry {
             "The most memory that this process has used",
             self.peak_memory.clone(),
         );
+
         self
     }
 

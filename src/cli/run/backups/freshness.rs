@@ -29,6 +29,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
     };
     let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
+
     let row = |it| {
         [
             freshness_json_values(it, now),
@@ -75,6 +76,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
         let width = run.screen.table_width().unwrap_or(usize::MAX);
         run.screen.table(&table.render(&heading, rows, width))?;
     }
+
     if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
         let verify = PrintedCommand::of(Verb::Verify, &archive.entry.id)
             .with([Flag::From(args.scope.from.clone())]);
@@ -82,6 +84,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
             "this check has read no objects; to read all of an archive, run `{verify}`"
         ));
     }
+
     let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
     let Some(first) = stale.first() else {
         if let Some(damage) = found.iter().find_map(|it| it.damage.clone()) {
@@ -93,6 +96,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
             .check(&found, now)
             .map(|()| CommandOutcome::default());
     };
+
     let name = &first.freshness.collection;
     let age = humantime::format_duration(args.max_age);
     let mut message = match &first.missed_by {

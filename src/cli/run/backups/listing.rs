@@ -23,6 +23,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
     let scope = scope(&args.scope);
     let listing =
         run_on_blocking_thread(move || commands::list_archives(&session, &from, &scope)).await;
+
     let folder = args
         .scope
         .collections
@@ -38,6 +39,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
     {
         run.screen.note(&hint);
     }
+
     let mut archives = listing.archives.clone();
     let drills = DrillHistory(listing.drills.clone());
     let is_tagged = |it: &Archived| it.entry.tags.iter().any(|tag| args.tags.contains(tag));
@@ -45,6 +47,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
     if let Some(text) = &args.note {
         archives.retain(|archived| archived.entry.note.contains(text));
     }
+
     if run.line.output.json {
         for archived in &archives {
             let mut members = with_feature_fields(
@@ -60,6 +63,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
         }
         return Ok(CommandOutcome::default());
     }
+
     let labels = |it: &Archived| [it.entry.tags.join(","), it.entry.note.clone()];
     let has_labels = archives
         .iter()
@@ -76,6 +80,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
         &["tags", "note"][..columns],
     ]
     .concat();
+
     let rows = archives.iter().map(|archived| {
         let shows_drill = is_narrow && archived.status().is_good();
         let status = match drills.of_archive(archived) {
@@ -92,6 +97,7 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
         let drill = [drill::drill_record_cell(drills.of_archive(archived))];
         [&cells, &drill[..drilled], &labels(archived)[..columns]].concat()
     });
+
     run.screen.table(&render_table(
         &run.screen.headings_with_time_zone(&heading),
         rows,
@@ -165,6 +171,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
         }
         _ => error,
     })?;
+
     let FeatureOutline {
         features, changes, ..
     } = &details.outline;
@@ -178,6 +185,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
     if let Some(verification) = &archived.verification {
         plan.field("last verified", verification.time);
     }
+
     plan.field(
         "type",
         changes.map_or(entry.contents.as_str(), |_| "differential"),
@@ -192,6 +200,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
             plan.field(name, value);
         }
     }
+
     plan.number("objects", entry.object_count)
         .field("size", numbers::bytes(entry.size))
         .field("format", &entry.format)
@@ -206,6 +215,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
     if let Some(encryption) = &features.encryption {
         plan.field("encrypted for", &encryption.recipients);
     }
+
     if let Value::Object(members) =
         with_feature_fields(archive_as_json(&archived), &details.outline)
     {
@@ -215,6 +225,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
     if let Some(query) = &details.query {
         plan.field("query", query);
     }
+
     run.print_plan("backup", &plan)?;
     Ok(CommandOutcome::default())
 }

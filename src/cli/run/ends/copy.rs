@@ -24,6 +24,7 @@ pub(in crate::cli::run) async fn run(
         target: &args.server,
     };
     servers.refuse_unused_connection_flags(&[&one, &two])?;
+
     // Blocking the wrong server would stop its applications.
     let purpose = if args.changes.block_writes {
         Purpose::Destroy
@@ -34,6 +35,7 @@ pub(in crate::cli::run) async fn run(
     if one.profile().is_none() {
         printed::set_server_address(&source.connection.url);
     }
+
     let source_text = one.to_string();
     let target_text = two.to_string();
     let second = SecondSideSettings {
@@ -48,6 +50,7 @@ pub(in crate::cli::run) async fn run(
         Purpose::Write
     };
     let target = servers.connect(&two, Some(second), purpose)?;
+
     let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     run.fail_fast_if_interactive(&mut session);
     let names = names::collections_to_copy(&session, &source.connection, args).await?;
@@ -62,12 +65,14 @@ pub(in crate::cli::run) async fn run(
         }
         Reshape::divide_patch_among_collections(group)?;
     }
+
     let mut request =
         Request::copy(all).limits(run.override_limits_with_flags(&args.job, Limits::default())?);
     request.is_forced = args.force;
     request.access = args.access.options()?;
     request.limits.skips_index_wait = args.write.no_wait_for_index;
     override_node_addresses(&mut request.limits.target_node_urls, &args.target_node_url)?;
+
     let ends = Connections {
         main: target,
         source: Some(source),

@@ -137,11 +137,13 @@ impl SideConnector<'_> {
             )
             .with_hint("name the server either by profile or by URL"));
         }
+
         let connected = named.connect(&self.run.line.globals, &self.run.environment)?;
         self.run
             .screen
             .names
             .set_hint_replacements(&connected.connection, &connected.hints);
+
         if let Some(SecondSideSettings {
             typed,
             first: Some((profile, first)),
@@ -159,6 +161,7 @@ impl SideConnector<'_> {
                 "write `{profile}:{typed}`, or pass --target-url {url}"
             )));
         }
+
         for warning in &connected.warnings {
             self.run.screen.warn(warning);
         }

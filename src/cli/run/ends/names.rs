@@ -119,6 +119,7 @@ async fn select_copy_group(
     }
     let mut sources = chosen.names;
     sources.sort();
+
     let mut renames = BTreeMap::new();
     for typed in &args.names {
         let Some((old, new)) = typed.split_once('=') else {
@@ -137,6 +138,7 @@ async fn select_copy_group(
             )));
         }
     }
+
     let suffix = args.name_suffix.as_deref().unwrap_or_default();
     let names = |source: CollectionName| {
         let target = renames
@@ -152,6 +154,7 @@ async fn select_copy_group(
         .into_iter()
         .map(names)
         .collect::<Result<Vec<SourceAndTargetNames>>>()?;
+
     if args.to.as_deref() == Some(":") {
         // When the command is repeated, a pattern may match the targets of its first run.
         let renamed = all.iter().filter(|it| it.source != it.target);

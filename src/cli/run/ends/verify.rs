@@ -54,6 +54,7 @@ async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Resu
             counted(sealed.object_count, "object")
         ));
     }
+
     let salvaged = match &args.salvage {
         Some(folder) => Some(commands::salvage(path, folder).await?),
         None => None,
@@ -61,6 +62,7 @@ async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Resu
     let path = salvaged
         .as_ref()
         .map_or(path, |salvaged| salvaged.path.as_path());
+
     let verdict = commands::verify(path)?;
     for warning in &verdict.warnings {
         run.screen.warn(warning);
@@ -70,6 +72,7 @@ async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Resu
         (false, 0) => ("cannot be checked completely", ExitCode::INCOMPLETE),
         (false, _) => ("incomplete", ExitCode::DIFFERENCE),
     };
+
     let mut shown = Plan::new("verification");
     shown
         .field("archive", path.display())
@@ -87,6 +90,7 @@ async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Resu
         shown.number("unchecked objects", salvaged.unchecked);
     }
     run.print_plan("verification", &shown)?;
+
     if let Some(salvaged) = salvaged {
         return Ok(match salvaged.lost {
             Some(0) => code,

@@ -61,6 +61,7 @@ impl OutcomeNotifier {
             let jobs = StateDir::look(&path);
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
+
         let settings = hook_settings(args, of_profile);
         let time_limit = settings.timeout.unwrap_or(DEFAULT_HOOK_TIMEOUT);
         let hook = |command: Option<String>| {
@@ -79,6 +80,7 @@ impl OutcomeNotifier {
                 }
             })
         };
+
         let monitor = OutcomeNotifier {
             on_success: hook(settings.on_success)?,
             on_failure: hook(settings.on_failure)?,
@@ -103,6 +105,7 @@ impl OutcomeNotifier {
             self.on_success = None;
             self.ping = None;
         }
+
         let (name, hook) = match code {
             ExitCode::DONE => ("success", self.on_success),
             _ => ("failure", self.on_failure),
@@ -110,6 +113,7 @@ impl OutcomeNotifier {
         if hook.is_none() && self.ping.is_none() {
             return;
         }
+
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -118,6 +122,7 @@ impl OutcomeNotifier {
             Ok(runtime) => runtime,
             Err(error) => return screen.warn_after_end(&error.to_string(), code),
         };
+
         // The ping comes first, because a hook may take a minute.
         if let Some(ping) = self.ping {
             let sent = runtime.block_on(async {
@@ -130,6 +135,7 @@ impl OutcomeNotifier {
                 screen.warn_after_end(&why, code);
             }
         }
+
         if let Some(hook) = hook {
             let (text, mut variables) =
                 self.summary.into_json_and_hook_variables(code, &self.names);
@@ -141,6 +147,7 @@ impl OutcomeNotifier {
                 screen.warn_after_end(&format!("the hook `{program}` {why}"), code);
             }
         }
+
         // A process that the hook has left behind may hold its output open.
         crate::sync::shut_down(runtime);
     }

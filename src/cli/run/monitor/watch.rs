@@ -227,6 +227,7 @@ impl<'a> JobProgressView<'a> {
             );
         }
         self.state.total = state.total;
+
         let Some(progress) = progress else {
             return;
         };
@@ -246,6 +247,7 @@ impl<'a> JobProgressView<'a> {
             },
             now,
         );
+
         self.state.is_stopping = progress.stopping;
         self.state.load = progress.workers.map(|workers| Load {
             workers,

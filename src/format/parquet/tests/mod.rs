@@ -52,6 +52,7 @@ fn values_that_do_not_fit_their_column_are_stored_beside_it() {
     ]
     .map(|(name, json)| (name.to_owned(), json.to_owned()))
     .into();
+
     let part = bytes::Bytes::from(part_of(&[object], Codec::Zstd));
     let reader = ::parquet::arrow::arrow_reader::ParquetRecordBatchReader::try_new(part, 10);
     let batch = reader
@@ -59,6 +60,7 @@ fn values_that_do_not_fit_their_column_are_stored_beside_it() {
         .next()
         .expect("a batch")
         .expect("a batch");
+
     let is_null = |name: &str| {
         let column = batch
             .column_by_name(name)

@@ -19,10 +19,12 @@ pub(in crate::sandbox::grpc) fn delete(
         .as_ref()
         .ok_or_else(|| parse("no filters in batch delete request".to_owned()))?;
     let filter = filters::read(filter, class).map_err(parse)?;
+
     let name = class.name.clone();
     let tenant = request.tenant.as_deref().unwrap_or_default();
     let deletion = batch_delete::apply(call, &mut data, &name, tenant, &filter, request.dry_run)
         .map_err(|text| format!("batch delete: {text}"))?;
+
     let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
     if let Some(text) = deletion.refused {
         return Ok(BatchDeleteReply {
@@ -36,6 +38,7 @@ pub(in crate::sandbox::grpc) fn delete(
             ..BatchDeleteReply::default()
         });
     }
+
     let listed = if request.verbose {
         &deletion.chosen[..]
     } else {

@@ -378,9 +378,11 @@ impl Client {
                 break;
             }
         }
+
         if silent.is_empty() {
             return Ok(None);
         }
+
         let nodes = self.fetch_verbose_nodes(&format!("nodes/{name}")).await?;
         let (_, mut lazy) = loaded_and_unloaded_shards(&nodes.unwrap_or_default(), name);
         lazy.retain(|shard| {
@@ -421,6 +423,7 @@ impl Client {
             let Some(evidence) = evidence else {
                 return Ok(());
             };
+
             let reply = self.get_unchecked(&format!("schema/{name}")).await?;
             if reply.status.is_server_error() {
                 let address = self.address();
@@ -437,6 +440,7 @@ impl Client {
             let Ok(definition) = listed else {
                 return Ok(());
             };
+
             let has_tenants = definition.has_tenants()?;
             let name = definition.name()?;
             let nodes = self.fetch_verbose_nodes("nodes").await?;
@@ -449,6 +453,7 @@ impl Client {
                 }
                 _ => Vec::new(),
             };
+
             let members = self.members().await?;
             // A key may be shown nodes without their shards.
             let is_shown = nodes.iter().any(|node| {
@@ -468,6 +473,7 @@ impl Client {
                     && loaded_and_unloaded_shards(&nodes, &name).0.is_empty(),
                 tenants,
             };
+
             let message = evidence.describe(&unloaded, &name, &nodes);
             let hint = match &evidence {
                 UnloadedEvidence::Failed(_, said) if signs::says_restart_needed(said) => format!(

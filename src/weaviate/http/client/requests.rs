@@ -77,8 +77,10 @@ impl Client {
                     .schema_changes
                     .fetch_add(is_of_schema.into(), Ordering::Relaxed);
             }
+
             let send = || self.send_renewing_key(method.clone(), path, body.clone(), patience);
             let mut answer = send().await;
+
             if let Ok(reply) = &answer
                 && reply.status.is_client_error()
             {
@@ -100,6 +102,7 @@ impl Client {
                     }
                 }
             }
+
             let answer = match answer {
                 Ok(reply) if reply.status.is_success() => return Ok(reply),
                 Ok(reply) => Ok(reply),
@@ -221,6 +224,7 @@ impl Client {
         if let Some(time) = server_time {
             self.first_reply.get_or_init(|| time);
         }
+
         let status = response.status();
         let mut body = BytesMut::new();
         while let Some(frame) = transfer
@@ -248,10 +252,12 @@ impl Client {
             }
             body.extend_from_slice(&chunk);
         }
+
         if body.len() > SMALL_REPLY_BYTES {
             let usual = (body.len() + body.len() / 8).min(16 << 20);
             self.usual_reply.store(usual, Ordering::Relaxed);
         }
+
         Ok(Reply {
             status,
             body: body.freeze(),

@@ -33,6 +33,7 @@ impl Client {
             after: None,
             limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
         };
+
         let is_replicated = self.checks_replicas(collection);
         let mut page = match (plan, self.confirmed_grpc_for(collection)) {
             (ReadPlan::Grpc, Some(grpc))
@@ -65,6 +66,7 @@ impl Client {
             }
             _ => ReadPage::empty(),
         };
+
         // The server's filter misses objects whose ids were written in another spelling, and some after a crash.
         // So only a request for the object itself proves that it is missing.
         let found: HashSet<&Key> = page.keys().collect();
@@ -83,6 +85,7 @@ impl Client {
             let place = alone.map(|alone| ObjectDataLocation::Alone(Box::new(alone)));
             page.objects.extend(place.map(|place| (key, place)));
         }
+
         page.objects.sort_by(|one, two| one.0.cmp(&two.0));
         Ok(page.mark_too_deep_unreadable())
     }

@@ -55,6 +55,7 @@ impl Client {
         };
         let first = ObjectId::from_u128(first);
         let settings = collection.settings();
+
         let lists = self.list_replica_update_times(collection, request).await?;
         let mut page = self
             .read_page(plan, request, &mut ReadAhead::default())
@@ -93,6 +94,7 @@ impl Client {
         let was_stale = self.keep_where_replicas_agree(&mut page, &lists);
         page.objects
             .retain(|(key, _)| ids.contains(&key.id) && disputed.binary_search(&key.id).is_err());
+
         let mut listed = UpdateTimesById::new();
         if lists.is_empty()
             && settings.deletes_on_conflict
@@ -110,12 +112,14 @@ impl Client {
                     .map(|(key, place)| (key.id, page.update_time_at(place))),
             );
         }
+
         let last = last.or(ids.last().copied());
         page.keys().for_each(|key| _ = ids.remove(&key.id));
         let asked = ids.len();
         let read = self
             .fetch_and_add_by_id(collection, &mut page, request, ids, plan)
             .await?;
+
         let was_missed = |(id, updated): (&ObjectId, &Option<i64>)| {
             listed.get(id) != Some(updated)
                 && updated.is_some_and(|it| self.had_time_to_replicate(it))
@@ -131,6 +135,7 @@ impl Client {
             // With `DeleteOnConflict` no read repairs a replica, so this sign would never go away.
             evidence.was_stale |= was_stale || has_missed && !settings.deletes_on_conflict;
         }
+
         // A page that ends before one of its listings must not pass for the whole tenant.
         let given = if has_more {
             request.limit as usize

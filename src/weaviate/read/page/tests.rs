@@ -210,6 +210,7 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
         scene.write(&versions(1, &[1, 3, 5, 7, 9])).await;
         let request = scene.request();
         let grpc = scene.client.grpc_if_confirmed().expect("gRPC");
+
         let before_listed = scene
             .client
             .list_page(&request, false)
@@ -220,6 +221,7 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             .search_page_over_grpc(grpc, &request, RequestedParts::Vectors)
             .await
             .expect("a page");
+
         // One object is changed, one is deleted, and two are added: one in the middle and one at the end.
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
         scene.write(&versions(2, &[3, 4, 11])).await;
@@ -229,6 +231,7 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             .delete_object(&scene.name, &gone)
             .await
             .expect("a deletion");
+
         let page = if is_listed_first {
             let found = scene
                 .client
@@ -239,12 +242,14 @@ async fn objects_written_between_the_two_requests_of_a_page_are_read_again() {
             let listed = scene.client.list_page(&request, false).await;
             ReadPage::join_rest_and_grpc(listed.expect("a page"), before_found)
         };
+
         let mended = scene
             .client
             .reread_inexact(page, &request)
             .await
             .expect("a page");
         assert_eq!(mended.returned_count(), if is_listed_first { 5 } else { 6 });
+
         let now = scene.read(ReadPlan::Rest).await;
         for object in &shown(&mended).0 {
             assert!(now.0.contains(object), "{object:?}");

@@ -224,6 +224,7 @@ mod tests {
         let sample = store.object("Sample", "", store.dump("Sample")[0].id);
         let mut sample = Arc::unwrap_or_clone(sample.unwrap());
         sample.properties = "{}".into();
+
         let mut keys = Vec::new();
         for (tenant, ids) in tenants {
             if !tenant.is_empty() {
@@ -237,6 +238,7 @@ mod tests {
             }
         }
         keys.sort();
+
         let counts = tenants
             .iter()
             .map(|(name, ids)| (Tenant::named(name), ids.len() as u64));
@@ -250,6 +252,7 @@ mod tests {
             .divide_into_even_ranges(&policy, (shares, shares))
             .await
             .unwrap();
+
         let up_to = |end: &Option<Key>, open: usize| {
             end.as_ref()
                 .map_or(open, |end| keys.partition_point(|key| key <= end))
@@ -263,6 +266,7 @@ mod tests {
             (sizes.len(), sizes.iter().sum()),
             (shares as usize, keys.len())
         );
+
         let most = sizes.iter().max().unwrap();
         let least = sizes.iter().min().unwrap();
         (*most as f64 / *least as f64, sandbox.requests().len())

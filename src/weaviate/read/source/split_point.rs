@@ -30,6 +30,7 @@ impl CollectionSource {
         let (Some(first), Some(last)) = (read().min(), read().max()) else {
             return Ok(None);
         };
+
         let (_, until) = remaining_key_range(lane, &page.end)?;
         let rest = self
             .tenants_from(Some(last), until)
@@ -43,6 +44,7 @@ impl CollectionSource {
                 id: ObjectId::MAX,
             })));
         }
+
         let until = until
             .filter(|until| until.tenant == last.tenant)
             .map_or(ObjectId::MAX, |until| until.id);
@@ -52,6 +54,7 @@ impl CollectionSource {
         } else {
             ObjectId::NIL
         };
+
         let page_span = last.id.to_u128() - first.to_u128();
         let split_point = if self.client.has_high_latency()
             && self.tenants.len() == 1
@@ -64,6 +67,7 @@ impl CollectionSource {
             self.split_point_by_galloping(&last.tenant, first, last.id, same_tenant, until)
                 .await?
         };
+
         Ok(split_point.map(|id| {
             Cursor::After(Key {
                 tenant: last.tenant.clone(),
@@ -95,6 +99,7 @@ impl CollectionSource {
         let until = until.to_u128();
         let page_span = ((last - first) / (count as u128).max(1)).saturating_mul(count as u128 + 1);
         let mut stride = page_span.max(1).saturating_mul(PAGES_WORTH_A_SPLIT);
+
         let mut inside = None;
         // Each step is four times as long as the previous one. A large collection needs about six steps, and 64 is
         // the maximum.
@@ -118,6 +123,7 @@ impl CollectionSource {
         let Some(mut inside) = inside else {
             return Ok(None);
         };
+
         for _ in 0..3 {
             let middle = inside + outside.saturating_sub(inside) / 2;
             match self
@@ -129,6 +135,7 @@ impl CollectionSource {
                 None => outside = middle,
             }
         }
+
         let middle = last + inside.saturating_sub(last) / 2;
         // Use the key of an existing object instead of a position in an empty range.
         let split_point = self

@@ -192,6 +192,7 @@ async fn a_page_whose_objects_were_all_deleted_is_skipped() {
         .await
         .unwrap();
     lane.cursor = first.end;
+
     // The second page is listed, but its vectors are missing, and each object has disappeared when it is read
     // separately.
     let faults = sandbox.faults();
@@ -207,6 +208,7 @@ async fn a_page_whose_objects_were_all_deleted_is_skipped() {
         When::Nth(1..=20),
         gone,
     ));
+
     let mut read = 0;
     let mut pages = 0;
     loop {
@@ -226,6 +228,7 @@ async fn a_page_whose_objects_were_all_deleted_is_skipped() {
         }
         assert!(pages < 10);
     }
+
     assert_eq!(read, 20);
     sandbox.stop().await;
 }

@@ -101,6 +101,7 @@ impl CollectionSink {
         let Some(before) = ignore_object_failure(before)? else {
             return Ok(GrpcProbeResult::Unknown);
         };
+
         let mut alone = self.encode_selected_for_rest(batch, &BTreeSet::from([key.clone()]))?;
         // REST may be unable to encode the object.
         let Some(range) = alone.unsettled_ranges().pop() else {
@@ -113,6 +114,7 @@ impl CollectionSink {
         if sent.is_none() || alone.accepted_keys().is_empty() {
             return Ok(GrpcProbeResult::Unknown);
         }
+
         let (after, shown) = tokio::join!(
             self.client.times(&self.name, &key),
             self.client.times_over_grpc(grpc, &self.name, &key)
@@ -128,6 +130,7 @@ impl CollectionSink {
                 shown = self.client.times_over_grpc(grpc, &self.name, &key).await?;
             }
         }
+
         if shown == Some(after) {
             return Ok(if before == Some(after) {
                 GrpcProbeResult::Unknown
@@ -135,10 +138,12 @@ impl CollectionSink {
                 GrpcProbeResult::Here
             });
         }
+
         // The object may have expired, and gRPC does not return such objects.
         if shown.is_none() && self.has_ttl {
             return Ok(GrpcProbeResult::Hidden);
         }
+
         if before.is_none() {
             self.client.delete_object(&self.name, &key).await?;
         }

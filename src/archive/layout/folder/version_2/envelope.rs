@@ -72,6 +72,7 @@ impl LockedArchive {
         if compute_seal_hash(&[&head.metadata], &[], body.as_bytes()) != said {
             return Err(broken_seal_error());
         }
+
         let mut manifest: Manifest = parse(format!("{body}}}").as_bytes(), MANIFEST)?;
         manifest.outline = manifest.outline.checked()?;
         let mut header = head.header;
@@ -80,6 +81,7 @@ impl LockedArchive {
         if header.contents == Contents::Full {
             header.object_count = manifest.outline.object_count;
         }
+
         let files = &manifest.outline.integrity.frames;
         let mut found: BTreeMap<String, u64> = at.storage.list(&at.key)?.into_iter().collect();
         let key_files = filter_key_file_names(found.keys());
@@ -90,12 +92,14 @@ impl LockedArchive {
             .filter(|name| name.starts_with("key-"))
             .map(str::to_owned)
             .collect();
+
         for folder in [format.0.folder(), INDEX_FOLDER, DELETED_KEYS_FOLDER] {
             if found.remove(folder).is_some() {
                 found.extend(list_file_lengths(at, folder)?);
             }
         }
         let flaw = first_missing_or_resized(files, &mut found);
+
         Ok(LockedArchive {
             at: at.clone(),
             header,

@@ -120,6 +120,7 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
         last: None,
         ..file
     };
+
     let mut outline = Trailer {
         object_count: state.object_count,
         tenants: state.tenants.clone(),
@@ -138,11 +139,13 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
             ..state.integrity
         },
     };
+
     let open = state
         .notes
         .iter()
         .filter(|it| Trailer::is_left_out_tenants_note(it));
     outline.notes.extend(open.cloned());
+
     if features.encryption.is_some() {
         // A tenant that is neither active nor inactive was not read, and so belongs to the selection.
         let is_read = |it: &TenantState| matches!(it.status.as_str(), "HOT" | "COLD");
@@ -158,6 +161,7 @@ pub(super) fn public_trailer(state: &Trailer, files: Vec<Frame>, features: &Feat
         let doubt = "the archive is incomplete; its encrypted table of contents says why";
         outline.doubts = Vec::from_iter(state.doubts.first().map(|_| doubt.to_owned()));
     }
+
     outline
 }
 

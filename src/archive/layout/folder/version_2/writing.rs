@@ -226,12 +226,14 @@ impl Version2Layout {
                 .collect(),
         };
         let parts = self.collect_parts_or_write_empty(&mut files, header, end)?;
+
         let mut contents = TableOfContents {
             options: header.options.clone(),
             state: Trailer::new(end.receipts, parts, end.ending, end.has_digest),
             parts: Vec::new(),
             deleted: Vec::new(),
         };
+
         let mut index = None;
         let mut changes = None;
         if let Some(base) = &features.base {
@@ -250,6 +252,7 @@ impl Version2Layout {
         } else if features.is_base() {
             index = Some(self.put_index(&mut files, header, end)?);
         }
+
         let path = files.put("contents", ".json", &to_bytes(&contents)?)?.path;
         let folders = [
             Some(self.plain.folder()),
@@ -262,6 +265,8 @@ impl Version2Layout {
         if let Some(workspace) = &self.workspace {
             workspace.save_trailer_and_changes(&contents.state, changes)?;
         }
+
+        // The manifest completes the archive, so it is written last.
         let manifest = to_bytes(&Manifest {
             version: VERSION_2.to_owned(),
             finished: format_time(&end.ending.finished),
@@ -271,6 +276,7 @@ impl Version2Layout {
             changes,
             outline: opening::public_trailer(&contents.state, files.all, features),
         })?;
+
         let body = &manifest[..manifest.len() - 1];
         let seal = trailer::compute_seal_hash(&[self.metadata.as_bytes()], &[], body);
         let end = format!(",\"seal\":\"{}\"}}\n", hex(&seal));

@@ -80,6 +80,7 @@ impl<'a> MembersByMeaning<'a> {
         if members.len() > MAX_COLUMNS {
             return Err(too_many_columns_error());
         }
+
         for (name, value) in members.iter().cloned() {
             if name.len() > MAX_COLUMN_NAME_BYTES {
                 let message = format!(
@@ -88,9 +89,11 @@ impl<'a> MembersByMeaning<'a> {
                 );
                 return Err(Error::new(Kind::Incompatible, message));
             }
+
             if let Some(seen) = seen {
                 seen.record_value(mapping, &name, value, context);
             }
+
             let (target, also) = mapping.target(&name, value, context);
             self.properties
                 .extend(also.map(|property| ((name.clone(), value), property)));
