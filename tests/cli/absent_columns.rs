@@ -165,6 +165,7 @@ fn other_faults_come_first_and_their_hints_name_what_force_erases() {
         fs::write(world.at(file), schema(properties).to_string()).unwrap();
     }
     let both = "vectors and values of `name`";
+
     for (text, flags, says, lost) in [
         ("id,price\n@,3", "", "--force-schema to add them", both),
         ("id,price\n@,3", "--on-conflict newer", "`price`", both),
@@ -193,6 +194,7 @@ fn other_faults_come_first_and_their_hints_name_what_force_erases() {
         let ended = merge(&world, "a.csv", text, flags).with(14);
         assert_offers_parquet_before_loss(ended.assert_says(says), lost);
     }
+
     let ended = merge(&world, "a.csv", "id,price\n@,3", "--on-conflict skip").with(14);
     assert!(!ended.has("lose"), "{ended:#?}");
     assert_eq!(world.store().dump("Seed"), before);
@@ -208,6 +210,7 @@ fn a_file_erases_only_what_it_names_or_the_user_allows() {
     let uneven = r##"{"id":"@","properties":{"shelf":"low"}}
         {"id":"#","properties":{"name":"flax"},"vector":[3,4]}"##;
     let only_new = format!("--ids {FLAX}");
+
     for (file, text, flags, properties, has_vector) in [
         ("a.csv", "id,shelf\n#,low", "", &unchanged, true),
         ("a.csv", "id,shelf\n#,low\n@,top", "", &unchanged, true),

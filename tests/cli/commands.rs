@@ -39,6 +39,7 @@ fn help_of_every_command_has_an_example_before_its_flags() {
         assert!(before.contains(":\n  elysiactl "), "`{command}`: {before}");
         assert_eq!(ended.stderr, "");
     }
+
     for command in ["", "col", "jobs", "config"] {
         let ended = world.run(command).with(2);
         assert!(
@@ -47,6 +48,7 @@ fn help_of_every_command_has_an_example_before_its_flags() {
         );
     }
     assert_eq!(world.sandbox.requests().len(), 0);
+
     let number = concat!("elysiactl ", env!("CARGO_PKG_VERSION"), "\n");
     assert_eq!(world.run("-V").with(0).stdout, number);
     let version = world.run("--version").with(0).stdout;
@@ -72,12 +74,14 @@ fn collections_are_listed_shown_created_and_removed() {
         .store()
         .add_tenant("Tenanted", "b", elysiactl::sandbox::Activity::Hot);
     world.store().fill("Tenanted", 10, 4, 1);
+
     assert_eq!(
         world.run("col ls").with(0).stdout,
         "collection  objects  tenants  vectors\n\
          Article       1,250        -  unnamed\n\
          Tenanted         10        2  unnamed\n"
     );
+
     let missing = world.run("col ls Articel Tenanted").with(10);
     assert!(missing.stdout.contains("Tenanted"), "{missing:#?}");
     assert!(
@@ -90,14 +94,17 @@ fn collections_are_listed_shown_created_and_removed() {
         world.run("col show Articel").with(10).stderr,
         missing.stderr
     );
+
     let one = world.run("col ls Ten*").with(0).stdout;
     assert!(
         !one.contains("Article") && one.contains("Tenanted"),
         "{one}"
     );
+
     let shown: serde_json::Value =
         serde_json::from_str(&world.run("col show Article").with(0).stdout).unwrap();
     assert_eq!(shown, world.store().definition("Article").unwrap());
+
     let schema = sample_definition("Book").to_string();
     std::fs::write(world.path().join("schema.json"), schema).unwrap();
     let ended = world.run("col create schema.json").with(0);
@@ -108,6 +115,7 @@ fn collections_are_listed_shown_created_and_removed() {
         .run("col create schema.json --name Leaf --dry-run")
         .with(0);
     world.store().fill("Leaf", 3, 4, 1);
+
     world.run("col delete Book Leaf --force").with(0);
     world.run("col clear Article,Tome --force").with(0);
     assert_eq!(world.store().count("Article"), 0);
@@ -178,6 +186,7 @@ fn jobs_are_listed_shown_cancelled_and_pruned() {
     let pages = ("GET", "/v1/objects?class=Article&limit=40");
     world.run_killed(words, 3, pages, Moment::Before);
     let job = world.unfinished().unwrap();
+
     let listed = world.run("jobs ls --unfinished").with(0).stdout;
     assert!(
         listed.contains(&job) && listed.contains("unfinished"),
@@ -186,6 +195,7 @@ fn jobs_are_listed_shown_cancelled_and_pruned() {
     for line in listed.lines() {
         assert!(line.chars().count() <= 80, "{line}");
     }
+
     let shown = named(
         &world,
         &world
@@ -196,11 +206,13 @@ fn jobs_are_listed_shown_cancelled_and_pruned() {
     for line in ["\nstatus       unfinished\n", "\nserver       URL\n"] {
         assert!(shown.contains(line), "{shown}");
     }
+
     // Unfinished jobs are never pruned.
     world.run("jobs prune --older-than 0s").with(0);
     assert_eq!(world.unfinished(), Some(job.clone()));
     world.run(&format!("jobs cancel {job}")).with(0);
     assert_eq!((world.jobs().len(), world.hidden("out").len()), (0, 0));
+
     world.run(words).with(0);
     let done = world.jobs()[0].job.to_string();
     world.run(&format!("jobs cancel {done}")).with(2);
@@ -208,6 +220,7 @@ fn jobs_are_listed_shown_cancelled_and_pruned() {
     assert_eq!((dry.stdout, world.jobs().len()), (format!("{done}\n"), 1));
     world.run("jobs prune --older-than 0s").with(0);
     assert_eq!((world.jobs().len(), world.archives("out").len()), (0, 1));
+
     for command in ["show", "resume", "cancel"] {
         world.run(&format!("jobs {command} ffffffff")).with(10);
     }

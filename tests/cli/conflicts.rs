@@ -50,6 +50,7 @@ fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
              hint: pass --resume to continue, or --restart to start over\n"
         )
     );
+
     let job = world.unfinished().unwrap();
     let ended = world.run(&format!("{BACKUP} --restart")).with(0);
     assert!(
@@ -61,6 +62,7 @@ fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
         (world.archives("out").len(), world.hidden("out").len()),
         (1, 0)
     );
+
     let (world, words) = killed_restore();
     let kept = "error: an earlier restore of `DIR/first/";
     let ended = world.run(&words).with(8);
@@ -73,6 +75,7 @@ fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
          hint: pass --force to confirm in advance\n",
     );
     assert_eq!(world.store().count("Copy"), 80);
+
     world.run(&format!("{words} --restart --force")).with(0);
     world.assert_equal("Article", "Copy");
 }

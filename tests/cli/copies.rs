@@ -268,10 +268,13 @@ fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
     let document = json!({"schema": definition, "objects": objects}).to_string();
     std::fs::write(world.path().join("made.json"), document).unwrap();
     world.run("col restore ./made.json").with(0);
+
     world.run("col copy Article Copy --verify").with(0);
     world.run("col diff Article Copy").with(0);
+
     let ended = world.run(&to(&other, "")).with(14);
     assert!(ended.stderr.contains("`Author`"), "{ended:#?}");
+
     let url = other.sandbox.url();
     world
         .run(&format!("col copy Author Author --target-url {url}"))
@@ -280,6 +283,7 @@ fn references_lead_to_the_new_name_or_to_a_collection_at_the_target() {
     world
         .run(&format!("col diff Article Article --target-url {url}"))
         .with(0);
+
     // The target's own references are never replaced in objects that it keeps.
     let kept = json!({"class": "Article", "id": id("Article", 0), "properties": {"by": beacon("Author", 3)}});
     let body = json!({"objects": [kept]}).to_string();

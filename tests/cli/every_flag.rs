@@ -522,6 +522,7 @@ impl<'a> Stage<'a> {
                 support::post(world.sandbox.addr(), "/v1/objects", &day.to_string());
             }
         }
+
         let ids: Vec<String> = (0..20)
             .map(|at| sample_id("Article", 1, at).to_string())
             .collect();
@@ -533,6 +534,7 @@ impl<'a> Stage<'a> {
         });
         let dump: String = dump.collect();
         let profile = format!("[profile.other]\nurl = \"{}\"\n", world.sandbox.url());
+
         for folder in ["config/elysiactl", "elsewhere"] {
             std::fs::create_dir_all(world.at(folder)).unwrap();
         }
@@ -553,6 +555,7 @@ impl<'a> Stage<'a> {
             std::fs::write(world.at(name), text).unwrap();
             std::fs::set_permissions(world.at(name), PermissionsExt::from_mode(0o600)).unwrap();
         }
+
         Stage {
             world,
             inputs,
@@ -659,6 +662,7 @@ impl<'a> Stage<'a> {
         let world = &self.world;
         let store = self.world.store();
         let mut all = BTreeSet::from([format!("exit {code:?}"), format!("{:?}", store.aliases())]);
+
         for name in store.collections() {
             let objects = blake3::hash(format!("{:?}", store.dump(&name)).as_bytes());
             let blocked = store.read_only_shards(&name).len();
@@ -669,6 +673,7 @@ impl<'a> Stage<'a> {
             ));
             leaves(&name, &store.definition(&name).unwrap(), &mut all);
         }
+
         for folder in ["", "out", "elsewhere"] {
             for entry in std::fs::read_dir(world.at(folder))
                 .into_iter()
@@ -690,6 +695,7 @@ impl<'a> Stage<'a> {
                 all.insert(format!("file {folder}/{name} {mode:o}"));
             }
         }
+
         for job in world.jobs() {
             let name = format!("{} of {}", job.spec.identity.kind, job.collection());
             let request = world
@@ -699,6 +705,7 @@ impl<'a> Stage<'a> {
             let facts = json!({"request": read(&request), "reached": job.reached, "source": source, "exit": job.exit_code});
             leaves(&name, &facts, &mut all);
         }
+
         // Where a setting was read from differs by design.
         all.retain(|effect| !effect.contains(".origin = "));
         let general = |effect: &String| {

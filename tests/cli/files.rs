@@ -162,12 +162,15 @@ fn a_destination_and_its_files_are_private_and_links_are_not_followed() {
             symlink(&victim, link).unwrap();
         }
     }
+
     world.run("col backup Article -o planted").with(0);
     assert_eq!(std::fs::read(&victim).unwrap(), b"victim");
+
     for flags in ["", "--format jsonl"] {
         let words = format!("col backup Article -o new/deep {flags}");
         world.run(&words).with(0);
     }
+
     let mode = |path: &std::path::Path| {
         let about = std::fs::symlink_metadata(path).unwrap();
         (about.is_dir(), about.permissions().mode() & 0o777)
@@ -193,6 +196,7 @@ fn a_destination_and_its_files_are_private_and_links_are_not_followed() {
     }
     assert!(seen > 8, "{seen}");
     assert_eq!(std::fs::read(&victim).unwrap(), b"victim");
+
     // A link as the destination itself is the user's choice.
     symlink(world.path().join("new/deep"), world.path().join("linked")).unwrap();
     world.run("col backup Article -o linked").with(0);

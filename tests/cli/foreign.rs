@@ -292,8 +292,10 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
     let words = format!("col restore {}/nightly", export.display());
     let ended = world.run(&words).with(14);
     assert!(ended.stderr.contains("--schema <FILE>"), "{}", ended.stderr);
+
     let schema = format!("--schema {}/definitions.json", export.display());
     world.run(&format!("{words} {schema}")).with(0);
+
     let mut there = BTreeMap::new();
     for name in world.store().collections() {
         for object in world.store().dump(&name) {
@@ -304,6 +306,7 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
     }
     // Six objects are in tenants that were inactive, which the list lacks.
     assert_eq!(there.len(), 106);
+
     let truth = std::fs::read_to_string(export.join("objects.jsonl")).unwrap();
     let mut compared = 0;
     for line in truth.lines() {

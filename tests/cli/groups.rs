@@ -138,9 +138,11 @@ fn without_references_a_collection_is_restored_alone() {
     for name in ["Article", "Author"] {
         world.run(&format!("col rm {name} --force")).with(0);
     }
+
     let ended = world.run(&format!("col restore {archive}")).with(14);
     let hint = "hint: restore `Author` in the same command, or pass --skip-references";
     assert!(ended.stderr.contains(hint), "{}", ended.stderr);
+
     let words = format!("col restore {archive} --skip-references --verify");
     let plan = world.run(&format!("{words} --dry-run")).with(0);
     let is_said = |line: &str| line.contains("cross-references") && line.ends_with("left out");
@@ -148,6 +150,7 @@ fn without_references_a_collection_is_restored_alone() {
         plan.stderr.lines().chain(plan.stdout.lines()).any(is_said),
         "{plan:#?}"
     );
+
     world.run(&words).with(0);
     let definition = world.store().definition("Article").unwrap();
     assert_eq!(
@@ -165,6 +168,7 @@ fn without_references_a_collection_is_restored_alone() {
             .count(),
         1
     );
+
     // Into a collection that has the property, too.
     let world = self::world();
     let archive = world.run("col backup Article -o out").with(0).path();
@@ -290,9 +294,11 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
     create("First", true);
     create("Second", true);
     world.run("col backup --all -o out").with(0);
+
     let words = "col restore out/*.json --name-suffix Copy --workers 1 --batch-size 10";
     world.run_killed(words, 10, ("POST", "/v1/batch/objects"), Moment::Before);
     let job = world.unfinished().unwrap();
+
     // Up to 0.1.2, a job turned the setting off and recorded that.
     let file = world
         .state_dir()
@@ -313,8 +319,10 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
         owed["obligations"].as_array_mut().unwrap().push(pinned);
     }
     std::fs::write(file, owed.to_string()).unwrap();
+
     world.run("col rm SecondCopy --force").with(0);
     create("SecondCopy", false);
+
     world.run(&format!("jobs cancel {job}")).with(8);
     let is_automatic = |name: &str| {
         world.store().definition(name).unwrap()["multiTenancyConfig"]["autoTenantCreation"] == true

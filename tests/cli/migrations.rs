@@ -33,6 +33,7 @@ impl Application {
         let acknowledged = Arc::<AtomicU64>::default();
         let stopped = stop.clone();
         let counter = acknowledged.clone();
+
         let thread = std::thread::spawn(move || {
             let mut line = TcpStream::connect(address).unwrap();
             let mut random = fastrand::Rng::with_seed(7);
@@ -65,6 +66,7 @@ impl Application {
             }
             known
         });
+
         Application {
             stop,
             acknowledged,

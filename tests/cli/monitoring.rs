@@ -24,6 +24,7 @@ fn samples(text: &str, is_open_metrics: bool) -> BTreeMap<String, f64> {
             assert!(is_open_metrics && lines.peek().is_none(), "{text}");
             return samples;
         }
+
         if let Some(described) = line.strip_prefix("# ") {
             let (word, rest) = described.split_once(' ').unwrap();
             let (name, value) = rest.split_once(' ').unwrap();
@@ -34,6 +35,7 @@ fn samples(text: &str, is_open_metrics: bool) -> BTreeMap<String, f64> {
             }
             continue;
         }
+
         let (series, value) = line.rsplit_once(' ').unwrap();
         let name = series.split('{').next().unwrap();
         let is_legal = |letter: char| letter.is_ascii_lowercase() || letter == '_';
@@ -51,9 +53,11 @@ fn samples(text: &str, is_open_metrics: bool) -> BTreeMap<String, f64> {
             .map(of)
             .contains(&Some("histogram"));
         assert!(is_typed || is_bucket || of("") == Some("gauge"), "{line}");
+
         let earlier = samples.insert(series.to_owned(), value.parse().unwrap());
         assert_eq!(earlier, None, "{line}");
     }
+
     assert!(!is_open_metrics, "there is no end: {text}");
     samples
 }

@@ -35,6 +35,7 @@ fn with_json_every_command_prints_json_lines_and_ends_with_a_summary() {
     let archive = world.run("col backup Article -o first").with(0).path();
     let archive = archive.display();
     let job = world.jobs()[0].job.to_string();
+
     for (words, code) in [
         ("col backup Article -o out".to_owned(), 0),
         (format!("col restore {archive} --name Copy"), 0),
@@ -89,6 +90,7 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     let pages = "/v1/objects?class=Article";
     let rule = Rule::new("GET", pages, When::Nth(1..=1), away);
     world.sandbox.faults().add(rule);
+
     let incomplete = world.run("col backup Article -o out --json").with(3);
     world.sandbox.faults().clear();
     let summary = incomplete.json().pop().unwrap();
@@ -106,6 +108,7 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     std::fs::write(world.at("phrase"), "a long phrase of several words").unwrap();
     let recipient = world.run("key new other").with(0).stdout;
     let recipient = recipient.trim();
+
     let mut ends = vec![incomplete];
     for words in [
         "col backup Article Other -o both".to_owned(),
@@ -143,15 +146,18 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     ] {
         ends.push(world.run(&format!("{words} --json")));
     }
+
     world.store().unindex("Article", "", &[id], None);
     world
         .store()
         .advance_clock(std::time::Duration::from_mins(10));
     ends.push(world.run("col check Article --json").with(13));
+
     let sandbox = world.start("sandbox --port 0 --json");
     sandbox.prints();
     sandbox.signal(rustix::process::Signal::TERM);
     ends.push(sandbox.wait().with(0));
+
     let lines = ends.iter().flat_map(checked_lines);
     let seen: std::collections::BTreeSet<String> = lines
         .map(|line| line["type"].as_str().unwrap().to_owned())
@@ -171,6 +177,7 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
         .unwrap()
         .to_owned();
     world.run(&format!("col verify {archive}")).with(0);
+
     let rows = checked_lines(&world.run("col ls --json").with(0));
     assert_eq!(
         (
@@ -180,6 +187,7 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
         ),
         (&"Article".into(), &1230.into(), &Value::Null)
     );
+
     let rows = checked_lines(&world.run("jobs ls --json").with(0));
     assert_eq!(
         (
@@ -197,13 +205,16 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
             &0.into()
         )
     );
+
     let shown = checked_lines(&world.run("col show Article --json").with(0));
     assert_eq!(
         shown[0]["definition"],
         world.store().definition("Article").unwrap()
     );
+
     let health = checked_lines(&world.run("health --json").with(0));
     assert_eq!(health[0]["ready"], true);
+
     let plan = checked_lines(&world.run("col backup Article --dry-run --json").with(0));
     assert_eq!(plan[0]["type"], "plan");
     assert_eq!(

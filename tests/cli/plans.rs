@@ -65,6 +65,7 @@ fn the_dry_run_of_a_restore_prints_the_plan_and_changes_nothing() {
     let world = World::with(1250).over_rest();
     let archive = world.run("col backup Article -o out").with(0).path();
     let archive = archive.display();
+
     assert_eq!(
         plan(
             &world,
@@ -91,12 +92,14 @@ fn the_dry_run_of_a_restore_prints_the_plan_and_changes_nothing() {
              requests            about 12\n"
         )
     );
+
     let merge = plan(&world, &format!("col restore {archive} --merge"));
     assert!(merge.contains("exists              yes\n"), "{merge}");
     assert!(
         merge.contains("different: 0 existing objects (overwritten); equal: 1,250"),
         "{merge}"
     );
+
     let empty = plan(
         &world,
         &format!("col restore {archive} --name Copy --skip-data"),

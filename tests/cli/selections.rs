@@ -163,6 +163,7 @@ fn only_selected_properties_are_archived_copied_and_restored() {
         }
         assert!(world.store().count(name) > 0);
     };
+
     // The filter needs a property that is left out.
     let flags = ["--where", "views >= 500000", "--property", "title,tags"];
     let ended = run(&world, "col backup Article -o out --verify", &flags).with(0);
@@ -171,13 +172,16 @@ fn only_selected_properties_are_archived_copied_and_restored() {
         .run(&format!("col restore {archive} --name One --verify"))
         .with(0);
     only("One", &["title", "tags"]);
+
     run(&world, "col copy Article Two --verify", &flags).with(0);
     only("Two", &["title", "tags"]);
+
     let whole = world.run("col backup Article -o out").with(0).path();
     let words = format!("col restore {} --name Three --verify", whole.display());
     run(&world, &words, &flags).with(0);
     only("Three", &["title", "tags"]);
     world.run(&format!("col verify {archive} --live")).with(0);
+
     // A merge would remove the other properties of existing objects.
     let merge = format!("col restore {archive} --name Article --merge --force");
     let refused = world.run(&merge).with(14);
@@ -279,6 +283,7 @@ fn mistakes_are_found_before_anything_is_read_or_changed() {
     let world = World::with(30);
     let archive = world.run("col backup Article -o out").with(0).path();
     let restore = format!("col restore {} --name Copy", archive.display());
+
     for words in [
         "col backup Article -o out",
         "col copy Article Copy",
@@ -299,6 +304,7 @@ fn mistakes_are_found_before_anything_is_read_or_changed() {
             assert!(ended.stderr.contains("  ^") || ended.stderr.contains("\n  veiws < 3\n"));
         }
     }
+
     for (words, flags) in [
         (
             "col clear Article --force --delete-schema",
@@ -317,12 +323,14 @@ fn mistakes_are_found_before_anything_is_read_or_changed() {
     ] {
         run(&world, words, flags).with(2);
     }
+
     run(
         &world,
         "col backup Article -o out",
         &["--property", "titel"],
     )
     .with(10);
+
     assert_eq!(world.store().collections(), ["Article"]);
     assert_eq!(world.store().count("Article"), 30);
     assert_eq!(world.archives("out").len(), 1);

@@ -148,6 +148,7 @@ fn every_column_has_a_target_or_the_file_is_refused() {
     let with_vector = json!({"title": "Moss", "@": [1.0, 2.0]});
     /// The object, or the exit code with some words.
     type Expected = Result<Value, (i32, &'static str)>;
+
     let cases: &[(&str, &str, &str, Expected)] = &[
         (
             "a.csv",
@@ -283,6 +284,7 @@ fn every_column_has_a_target_or_the_file_is_refused() {
             Ok(with_vector),
         ),
     ];
+
     for (name, text, flags, expected) in cases {
         let world = world(&[("title", "text"), ("collection", "text")]);
         let ended = restore(&world, name, text.replace('@', ID), flags);
@@ -319,6 +321,7 @@ fn parquet_values_become_what_the_definition_declares() {
     let bytes = |bytes: &[u8]| Arc::new(BinaryArray::from(vec![bytes]));
     let mut small = ListBuilder::new(Int8Builder::new());
     small.append_value([Some(1), Some(-128)]);
+
     let cases: Vec<(&str, ArrayRef, &str, Value)> = vec![
         ("text", bytes(b"Moss"), "", json!({"p": "Moss"})),
         ("blob", bytes(b"Moss"), "", json!({"p": "TW9zcw=="})),
@@ -357,6 +360,7 @@ fn parquet_values_become_what_the_definition_declares() {
             json!({"@": [-1.5, 1.0]}),
         ),
     ];
+
     for (kind, column, flags, expected) in cases {
         let world = world(&[("p", kind)]);
         restore(
@@ -368,6 +372,7 @@ fn parquet_values_become_what_the_definition_declares() {
         .with(0);
         assert_eq!(arrived(&world), [expected]);
     }
+
     let world = world(&[("p", "number")]);
     let file = parquet(vec![(
         "p",
@@ -563,6 +568,7 @@ fn as_parquet(ids: &[String], rows: &[Value]) -> Vec<u8> {
     let sizes = lists("sizes").map(|all| all.map(|all| all.iter().map(Value::as_i64)));
     let single = |it: &Value| it.as_f64().map(|it| it as f32);
     let vectors = lists("@").map(|all| all.map(|all| all.iter().map(single)));
+
     parquet(vec![
         ("id", Arc::new(StringArray::from(ids.to_vec()))),
         (
@@ -651,6 +657,7 @@ fn a_file_is_read_at_most_three_times() {
             ("jsonl", as_lines(ids, rows)),
         ]
     };
+
     let world = world(&COLUMNS);
     std::fs::create_dir(world.path().join("all")).unwrap();
     for number in 0..20 {
@@ -670,6 +677,7 @@ fn a_file_is_read_at_most_three_times() {
             text("t.json")
         ),
     );
+
     for name in ["a.json", "a.jsonl", "a.csv", "a.parquet", "all"] {
         for flags in ["--schema t.json", "--name T --merge --force"] {
             let mut command = world.command(&format!("col restore ./{name} {flags}"));
@@ -954,6 +962,7 @@ fn what_is_left_out_or_made_up_is_named() {
     };
     let first = page("3");
     let last = page("null");
+
     for (name, text, flags, code, words) in [
         (
             "a.json",
@@ -1014,6 +1023,7 @@ fn what_is_left_out_or_made_up_is_named() {
         ended.assert_has(words);
         assert_eq!(ended.code, Some(code), "{text}: {ended:#?}");
     }
+
     let world = world(&[]);
     write(
         &world,

@@ -105,6 +105,7 @@ async fn a_collection_comes_back_with_the_same_digest_in_every_layout() {
     let session = session_for_real_server(&folder.path().join("state"));
     let made = bring(&session, folder.path(), "ElysiactlLiveOne", 3_000).await;
     let original = verify(&made).unwrap();
+
     for (format, codec) in [
         (Format::Json, Codec::None),
         (Format::Json, Codec::Gzip),
@@ -127,6 +128,7 @@ async fn a_collection_comes_back_with_the_same_digest_in_every_layout() {
             original.digest,
             "{format:?} {codec:?}"
         );
+
         client().delete(&name("ElysiactlLiveTwo")).await.unwrap();
         let back = restore(
             &session,
@@ -135,6 +137,7 @@ async fn a_collection_comes_back_with_the_same_digest_in_every_layout() {
         .await
         .unwrap();
         assert_eq!((back.exit_code, back.tally.accepted), (0, 3_000));
+
         let mut request = backup_request(
             &server(),
             "ElysiactlLiveTwo",
@@ -149,6 +152,7 @@ async fn a_collection_comes_back_with_the_same_digest_in_every_layout() {
             "restored from {format:?} {codec:?}"
         );
     }
+
     client().delete(&name("ElysiactlLiveOne")).await.unwrap();
     client().delete(&name("ElysiactlLiveTwo")).await.unwrap();
 }
@@ -169,6 +173,7 @@ async fn a_clear_leaves_the_same_definition_and_no_object_by_both_methods() {
         let before = commands::show_collection(&session, &server(), &name("ElysiactlLiveThree"))
             .await
             .unwrap();
+
         let request = ClearRequest {
             connection: server(),
             collection: name("ElysiactlLiveThree"),
@@ -187,6 +192,7 @@ async fn a_clear_leaves_the_same_definition_and_no_object_by_both_methods() {
             0,
             "{method:?}"
         );
+
         assert_eq!(
             client()
                 .count(&name("ElysiactlLiveThree"), &Tenant::NONE)
@@ -203,6 +209,7 @@ async fn a_clear_leaves_the_same_definition_and_no_object_by_both_methods() {
             "{method:?}"
         );
     }
+
     client().delete(&name("ElysiactlLiveThree")).await.unwrap();
 }
 

@@ -247,6 +247,7 @@ impl<'a> Task<'a> {
         let setup = &sites.setup;
         let mut line = Line(self.command_line(sites));
         line.add(true, &self.job_flags(sites));
+
         if command.is_job() {
             let size = self.step.batch_size;
             let workers = self.step.workers;
@@ -262,6 +263,7 @@ impl<'a> Task<'a> {
         if matches!(command, Command::Prune { .. }) {
             return line.0;
         }
+
         line.add(
             !self.step.faults().all(|it| it.is_ordinary()),
             "--retry-for 600ms",
@@ -269,6 +271,7 @@ impl<'a> Task<'a> {
         let activates =
             command.reads_server() && command.is_job() && !command.needs_active_tenants();
         line.add(setup.has_tenants && activates, "--activate-tenants");
+
         let is_spare = command.target_site() == Some(Site::Spare);
         line.add(is_spare, "--replication-factor 1");
         if is_spare && command.site() == Site::Main {
@@ -281,6 +284,7 @@ impl<'a> Task<'a> {
                 line.add(true, &format!("--node-url {}", node.sandbox.url()));
             }
         }
+
         if command.uses_destination() {
             let writes = matches!(command, Command::Backup(_) | Command::Clear(_));
             let is_write_once = setup.place == Place::WriteOnceBucket;
@@ -289,6 +293,7 @@ impl<'a> Task<'a> {
             let decrypts = setup.is_encrypted && !matches!(command, Command::Backup(_));
             line.add(decrypts, "--decrypt-with backup.key");
         }
+
         line.0
     }
 
@@ -315,10 +320,12 @@ impl<'a> Task<'a> {
             }
             Command::Compare => format!("col verify {path} --live {source}"),
         });
+
         line.add(self.step.command.blocks_writes(), "--block-writes");
         if let Some(count) = self.step.command.keep_last() {
             line.add(true, &format!("--keep-last {count}"));
         }
+
         match self.step.command {
             Command::Backup(backup) => {
                 let format = sites.setup.format;
@@ -350,6 +357,7 @@ impl<'a> Task<'a> {
             Command::Compare => line.add(true, "--skip-inactive"),
             Command::Prune { .. } | Command::Drill => {}
         }
+
         line.0
     }
 }

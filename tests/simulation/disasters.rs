@@ -285,6 +285,7 @@ impl Site {
         let behind = store.aliases()["Shop"].clone();
         self.story.push(format!("event {kind} of {name}"));
         self.use_tenants(number);
+
         match kind {
             0 | 1 if self.has(name) => store.fill(name, 2, 4, number),
             2 if self.has(name) => {
@@ -317,6 +318,7 @@ impl Site {
             }
             _ => {}
         }
+
         if self.dice.u8(..3) > 0 {
             self.run("col backup");
         }
@@ -425,6 +427,7 @@ fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
             site.use_tenants(day);
             site.run("col backup");
         }
+
         let mut archives = site.world.archives("out");
         archives.retain(|it| it.starts_with(USERS));
         let mut sleeping = site.tenants.values();
@@ -446,6 +449,7 @@ fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
                 }
             }
         }
+
         site.world.store().restore(&Store::new().snapshot());
         if !loses_copies {
             let words = site.with_key(RUNBOOK);
@@ -458,6 +462,7 @@ fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
             );
             std::fs::remove_dir_all(site.world.state_dir()).unwrap();
         }
+
         // The operator runs the runbook, and then the restores that each attempt prints.
         let mut commands = vec![RUNBOOK.to_owned()];
         for _ in 0..4 {
@@ -479,5 +484,6 @@ fn no_lost_record_or_archive_lets_a_restore_succeed_without_a_tenant() {
             completed += usize::from(is_whole);
         }
     }
+
     assert!(refused > 0 && completed > 0, "{refused} {completed}");
 }

@@ -174,6 +174,7 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         },
         other => other,
     };
+
     let has_reason = match (code, command) {
         (2, _) => false,
         // A job never continues with another collection.
@@ -292,6 +293,7 @@ pub fn exit_code(sites: &Sites, task: &Task<'_>, outcome: &Outcome, code: i32) -
         }
         _ => false,
     };
+
     let what = format!("exit code {code} without a reason");
     require(has_reason, &what, &outcome.struck).map_err(|it| Finding::refusal(&what, it.details))
 }

@@ -80,6 +80,7 @@ impl Operator<'_> {
         let calm = std::iter::repeat_n(&calm, CALM_RUNS + step.shares as usize);
         let attempts = step.attempts.iter().chain(calm);
         let mut last: Option<Ended> = None;
+
         for (number, attempt) in attempts.enumerate() {
             let is_calm = number >= step.attempts.len();
             self.prepare(attempt, number == 0);
@@ -91,6 +92,7 @@ impl Operator<'_> {
             let Some(line) = line else {
                 return Ok(true);
             };
+
             let ended = self.run(&line, &attempt.strikes, is_calm)?;
             if line.contains("--partition")
                 && (ended.code == Some(0) || ended.stderr.contains("and is finished"))
@@ -99,6 +101,7 @@ impl Operator<'_> {
                 last = None;
                 continue;
             }
+
             judge::no_false_alarm(self.sites, self.task, &self.outcome, ended.code)?;
             match ended.code {
                 Some(0) if line.starts_with("jobs cancel") => return Ok(true),
@@ -119,6 +122,7 @@ impl Operator<'_> {
             }
             last = Some(ended);
         }
+
         let what = "the command does not finish after the faults have stopped";
         self.outcome.refusal = Some(Finding::refusal(what, ""));
         Ok(true)
@@ -182,6 +186,7 @@ impl Operator<'_> {
         let task = self.task;
         let main = sites.world(Site::Main);
         let subject = task.step.subject;
+
         match fault {
             Fault::StaleNode => {
                 let node = self.random.choice([1, 3, 3]).unwrap();
@@ -258,6 +263,7 @@ impl Operator<'_> {
         if !command.is_job() {
             return Some(typed);
         }
+
         let recovery = if self.must_restart(last) {
             Recovery::Restart
         } else {
@@ -275,6 +281,7 @@ impl Operator<'_> {
         } else {
             ""
         };
+
         if last.stderr.contains(NEEDS_PLAN) && self.may_need_plan() {
             return Some(format!("{} --moved", self.resume_line()));
         }
@@ -284,6 +291,7 @@ impl Operator<'_> {
         {
             return Some(format!("{printed} {force}"));
         }
+
         let state = self.task.job_flags(self.sites);
         let id = self.unfinished().into_iter().next();
         self.outcome.has_repeated |= id.is_none();
@@ -337,6 +345,7 @@ impl Operator<'_> {
         if repairs {
             sites.store(Site::Main).repair_replicas();
         }
+
         let entries = sites.application().collections[step.subject]
             .ledger
             .entries
@@ -363,6 +372,7 @@ impl Operator<'_> {
         };
         let is_read_only = strikes.iter().any(|it| it.fault == Fault::ReadOnlyProfile);
         sites.set_access(if is_read_only { "read" } else { "write" });
+
         let target = &self.task.target;
         let written = || sites.store(step.command.site()).count(target);
         let began = Instant::now();
@@ -370,6 +380,7 @@ impl Operator<'_> {
         let report = run.carry_out(sites);
         // A slow machine only raises this bound.
         let allowed = (began.elapsed() * RATE).as_secs() + u64::from(step.batch_size);
+
         for (fault, moment) in &report.struck {
             self.note(*fault, moment);
         }
@@ -378,6 +389,7 @@ impl Operator<'_> {
         self.figures.count_run(has_crashed, self.outcome.crashes);
         self.outcome.crashes += u64::from(has_crashed);
         self.outcome.runs += 1;
+
         for (ended, which) in report
             .second
             .iter()
@@ -397,12 +409,14 @@ impl Operator<'_> {
                 return Err(Finding::new(what, format!("signal {:?}", ended.signal)));
             }
         }
+
         if step.has_rate() && written().saturating_sub(written_before) as u64 > allowed {
             return Err(Finding::new("--rate is dropped", ""));
         }
         if is_read_only && report.has_effects && !line.starts_with("jobs cancel") {
             return Err(Finding::new("a read-only profile changes the server", ""));
         }
+
         Ok(report.ended)
     }
 

@@ -135,6 +135,7 @@ impl Setup {
             is_balanced: random.bool(),
             names_nodes,
         };
+
         let places = [
             (Place::Folder, 3),
             (Place::Bucket, 2),
@@ -149,6 +150,7 @@ impl Setup {
             ("jsonl", 2),
             ("parquet", 1),
         ];
+
         Setup {
             cluster: random.bool().then_some(cluster),
             version,

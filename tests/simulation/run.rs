@@ -167,11 +167,13 @@ impl Disturber {
         if self.pid.is_none() || self.is_suspended {
             return None;
         }
+
         self.requests += 1;
         self.has_effects |= request.server.is_some() && Counted::Effects.includes(request);
         if self.requests > MOST_REQUESTS {
             self.signal(Signal::KILL);
         }
+
         let store = self.sites.store(Site::Main);
         if let Some((node, _)) = self.node_down.take_if(|(_, until)| *until <= self.requests) {
             store.set_down(node, false);
@@ -185,6 +187,7 @@ impl Disturber {
         {
             self.sites.application().write(self.subject);
         }
+
         let is_due = |strike: &mut Strike| {
             match strike.nth {
                 0 => strike.later -= 1,
@@ -201,6 +204,7 @@ impl Disturber {
             self.struck.push((strike.fault, moment));
             self.strike(strike.fault, request);
         }
+
         let (fault, left) = self.bucket_fault.as_mut()?;
         let is_spared = *fault == BUCKET_FULL && request.method != "PUT";
         if request.server.is_some() || *left == 0 || is_spared {

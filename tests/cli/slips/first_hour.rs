@@ -144,6 +144,7 @@ fn tables_take_one_line_a_row_at_80_columns() {
     world.store().fill("SupportTicketsOfLastYear", 50, 4, 1);
     world.run("col backup Support*").with(0);
     kill(&world, "col restore latest --name-suffix Copy", WRITES);
+
     for (words, rows, piped) in [
         (
             "backups check",
@@ -176,6 +177,7 @@ fn tables_take_one_line_a_row_at_80_columns() {
         assert_eq!(shown.lines().count(), 1 + rows, "{shown}");
         assert!(shown.lines().all(|it| it.chars().count() <= 80), "{shown}");
         assert!(shown.contains("Support"), "{shown}");
+
         let table = world.run(words).with(0).stdout;
         let heading = table.lines().next().unwrap().split_whitespace();
         assert_eq!(Vec::from_iter(heading).join(" "), piped);

@@ -49,6 +49,7 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
             {"name": "box", "dataType": ["object"], "nestedProperties": [{"name": "key", "dataType": [key]}]},
         ]})
     };
+
     let world = shop();
     world
         .store()
@@ -66,6 +67,7 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
         .store()
         .advance_clock(std::time::Duration::from_secs(5));
     world.run("col backup Log").with(0);
+
     for (verb, name, other_way) in [
         ("restore --latest Log --name", "Restored", "--name <NEW>"),
         ("copy Log", "Copied", "name another target"),

@@ -213,12 +213,14 @@ fn roles_that_cannot_be_read_are_kept_when_the_server_has_none() {
     old.run(STATUS)
         .with(0)
         .assert_has("not compared with the server");
+
     let world = replacement_of(&old);
     let with_key = format!("--decrypt-with {}", old.at("k"));
     world
         .run(&format!("col restore --all --from n {with_key}"))
         .with(0);
     world.run(STATUS).with(13).assert_has("may have vanished");
+
     // Retention also keeps the last archive that was decrypted, so a newer one is decrypted.
     for _ in 0..2 {
         world.run(&backup).with(0).assert_has("may have vanished");
@@ -230,6 +232,7 @@ fn roles_that_cannot_be_read_are_kept_when_the_server_has_none() {
         .run("backups prune --from n --keep-last 1 --dry-run")
         .with(0)
         .assert_has("roles and users that the server has lost");
+
     let status = world.run(STATUS).with(13);
     status.assert_has("with the key of the archives");
     let restore = printed(&status.stdout, "col restore");
@@ -393,23 +396,28 @@ fn a_tenant_stays_awaited_while_a_merge_leaves_it_without_references() {
             send(&world, "POST", "objects", &object);
         }
     };
+
     create(4, true);
     let before = world.store().dump("Doc");
     world.run("col backup --all -o n --verify").with(0);
+
     let inactive = json!([{"name": "x", "activityStatus": "COLD"}]);
     send(&world, "PUT", "schema/Doc/tenants", &inactive);
     world
         .run("col backup --all -o n --verify --skip-inactive")
         .with(0);
+
     world.run("col rm Doc --force").with(0);
     create(2, false);
     world
         .run("col restore --all --from n --merge --force")
         .with(3);
+
     let fix = printed(&world.run("status --from n").with(13).stdout, "col restore") + " --force";
     let merged = world.run(&fix).with(3);
     merged.assert_has("without some of its references");
     world.run("status --from n").with(13);
+
     world
         .run(&printed(&merged.stderr, "col restore --retry-rejects"))
         .with(0);

@@ -219,6 +219,7 @@ async fn rejected_objects_exit_3_and_are_not_differences() {
 async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
     let fixture = DiffFixture::of(&(0..250).map(object).collect::<Vec<_>>()).await;
     let path = fixture.back_up("One", Format::Json, Codec::None).await;
+
     let taken: Arc<Mutex<Option<Snapshot>>> = Arc::default();
     let store = fixture.store().clone();
     let keep = taken.clone();
@@ -229,6 +230,7 @@ async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
             *kept = Some(store.snapshot());
         }
     });
+
     let store = fixture.store().clone();
     // The check of the indexes would write lost objects again. It has ended after these requests, the last one first.
     let earlier = Mutex::new(vec!["/v1/schema/Copy", "/v1/graphql", "/v1/nodes/Copy"]);
@@ -244,6 +246,7 @@ async fn objects_lost_after_a_restore_are_listed_and_exit_13() {
             && !request.path.ends_with("&limit=0")
     };
     once(&fixture, is_read_back, lose);
+
     let back = verified_restore(&fixture, &path, "Copy", false).await;
     assert_eq!(back.exit_code, 13, "{back:?}");
     assert!(
@@ -282,6 +285,7 @@ async fn a_collection_that_changes_during_the_comparison_is_reported() {
             DiffFixture::alike().await
         };
         assert_eq!(fixture.compare().await.notes, [""; 0]);
+
         let store = fixture.store().clone();
         // With tenants, the first pages are read before any count, to identify the collection by its objects.
         let is_counted = std::sync::atomic::AtomicBool::new(!has_tenants);
@@ -305,6 +309,7 @@ async fn a_collection_that_changes_during_the_comparison_is_reported() {
         let tenant = if has_tenants { "?tenant=a" } else { "" };
         let path = format!("/v1/objects/One/{gone}{tenant}");
         fixture.call("DELETE", &path, "").await;
+
         let found = fixture.compare().await;
         let which = if has_tenants { "1 tenant of " } else { "" };
         let counted = if has_tenants { (20, 21) } else { (25, 26) };

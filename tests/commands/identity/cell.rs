@@ -56,6 +56,7 @@ impl Cell {
         use Verb as V;
         use Way as W;
         let is_by_shards = self.kind == Kind::Plain;
+
         Some(match (self.situation, self.way, self.verb) {
             (S::Busy, _, V::ClearDeleted) => return None,
             // Nothing identifies a collection whose tenants are all inactive, and nothing was done yet.
@@ -216,6 +217,7 @@ impl Cell {
         if !is_here && !is_untouched(&world.here, &here) {
             damage.push("the first server was touched".into());
         }
+
         let (place, before) = if is_here {
             (&world.here, here)
         } else {
@@ -224,6 +226,7 @@ impl Cell {
         if !matches!(code, 0 | 3) && !is_untouched(place, &before) {
             damage.push("a refusal touched the collection".into());
         }
+
         let is_strange = !matches!(
             self.situation,
             Situation::Same | Situation::Moved | Situation::Busy
@@ -232,6 +235,7 @@ impl Cell {
         if is_strange && !is_confirmed && Held::by(place.store()).objects != before.objects {
             damage.push("objects of another collection were touched".into());
         }
+
         if code == 0 && !is_strange && self.way != Way::Cancel {
             let written = match self.verb {
                 Verb::CopyFrom => world.beyond.as_ref().unwrap_or(place),
@@ -245,6 +249,7 @@ impl Cell {
                 None => damage.push("the only copy of a definition is gone".into()),
             }
         }
+
         // The tenants of an unfinished target are active.
         let read = match self.verb {
             Verb::Restore => None,
@@ -256,6 +261,7 @@ impl Cell {
         if self.kind == Kind::AllInactive && activities.any(|it| *it == Activity::Hot) {
             damage.push("tenants were left active".into());
         }
+
         if let (Verb::CopyTo, Some(source)) = (self.verb, &world.beyond)
             && source.store().dump(NAME).len() != OBJECTS
         {

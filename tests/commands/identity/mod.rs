@@ -33,6 +33,7 @@ async fn no_verb_continues_with_another_collection() {
         .flat_map(cells)
         .filter(|cell| expected(cell).is_some());
     let all = Vec::from_iter(all);
+
     // Some cells of the table do not exist, so the sampler alone cannot promise this.
     assert!(
         Verb::ALL
@@ -54,6 +55,7 @@ async fn no_verb_continues_with_another_collection() {
             .iter()
             .all(|it| all.iter().any(|cell| cell.situation == *it))
     );
+
     let played = futures_util::stream::iter(all).map(|cell| tokio::spawn(cell.play()));
     let mut played = played.buffered(AT_ONCE);
     for row in rows() {
@@ -83,6 +85,7 @@ async fn no_verb_continues_with_another_collection() {
             kind.name()
         );
     }
+
     let names: Vec<&str> = Situation::ALL.iter().map(|it| it.name()).collect();
     println!("situations: {}", names.join(" | "));
     println!("{} of {count} cells", count - wrong.len());

@@ -154,6 +154,7 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
     };
     let victim = tenant(20);
     let id = object(&tenant(20)).id;
+
     for (fault, code, words) in [
         ("unindexed", 0, "index lacked 1 object;"),
         ("deleted", 3, "another program has deleted them: 1 object"),
@@ -179,6 +180,7 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
                 }
             }
         });
+
         let ended = target
             .run(&format!("col restore {} --verify", archive.display()))
             .with(code);

@@ -105,6 +105,7 @@ fn a_tenant_that_changes_before_its_verification_is_due() {
                 .for_each(|it| world.store().set_activity("Doc", it, Cold))
         };
         sleep();
+
         // The first request for the schema after the archive has appeared begins the verification.
         let is_done = Arc::new(AtomicBool::new(false));
         for number in 1..100 {
@@ -124,6 +125,7 @@ fn a_tenant_that_changes_before_its_verification_is_due() {
                 }
             });
         }
+
         let read = [(); 3].map(|()| {
             world.run(&backup).with(0);
             sleep();

@@ -57,6 +57,7 @@ impl Scene {
             tenant = "a";
             world.store().add_tenant("Article", tenant, Activity::Hot);
         }
+
         let mut rows = String::new();
         for (ids, targets) in [(1..ADDED, &[][..]), (ADDED..ADDED + added, &TARGETS[..])] {
             let object = |id: u128| json!({"class": "Article", "tenant": tenant, "id": Uuid::from_u128(id), "properties": properties("ours", targets), "vector": [1, id]});
@@ -69,12 +70,14 @@ impl Scene {
             );
             assert!(!reply.contains("FAILED"), "{reply}");
         }
+
         let start = if source == "file" {
             std::fs::write(world.at("rows.jsonl"), rows).unwrap();
             "col restore rows.jsonl --name Article".to_owned()
         } else {
             kept_in(source, &world)
         };
+
         // A copy reads objects that were just written once more.
         world.store().advance_clock(Duration::from_mins(10));
         let expected = world.store().dump("Article");
@@ -83,6 +86,7 @@ impl Scene {
                 .store()
                 .put("Article", tenant, Uuid::from_u128(id), None);
         }
+
         let merge = start + " --merge --force --resume --workers 1";
         Scene {
             world,

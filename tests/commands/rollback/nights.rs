@@ -23,6 +23,7 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
         ended.with(0);
     };
     ["Article", "Another"].into_iter().for_each(night);
+
     let check = world
         .run("backups check --from out --max-age 1d --json")
         .with(0)
@@ -32,6 +33,7 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
     world
         .run("backups check Live --from out --max-age 1d")
         .with(0);
+
     for (suffix, choice) in ["--latest Live", "latest:Live", "--latest", "--run latest"]
         .iter()
         .enumerate()
@@ -46,10 +48,12 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
             [8, 0]
         );
     }
+
     world
         .run("col restore --from out --latest Article --name Old")
         .with(0);
     assert_eq!(world.store().count("Old"), 10);
+
     world
         .run("backups ls Live --from out")
         .with(0)

@@ -257,6 +257,7 @@ fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() 
         );
         assert!(reply.contains("SUCCESS"), "{reply}");
     };
+
     let plant = json!({"class": "Plant", "vectorizer": "none", "properties": [{"name": "next", "dataType": ["Plant"]}]});
     let bed = json!({
         "class": "Bed", "vectorizer": "ref2vec-centroid",
@@ -267,6 +268,7 @@ fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() 
         let reply = support::post(world.sandbox.addr(), "/v1/schema", &definition.to_string());
         assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
     }
+
     let plant_all = |length: usize| {
         for at in 1..20 {
             put(
@@ -283,6 +285,7 @@ fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() 
             Value::Null,
         );
     };
+
     put("Plant", 0, json!({}), json!([1, 1]));
     plant_all(1);
     let expected = ["Plant", "Bed"].map(|it| world.store().dump(it));

@@ -257,6 +257,7 @@ fn a_partial_or_damaged_archive_changes_nothing() {
     let foreign = json!({"schema": world.store().definition("Article"), "objects": []});
     std::fs::write(world.at("foreign.json"), foreign.to_string()).unwrap();
     refused.push("col restore ./foreign.json".to_owned());
+
     spoil(&world, "a");
     let spoilt = dump(&world);
     for restore in refused {
@@ -265,6 +266,7 @@ fn a_partial_or_damaged_archive_changes_nothing() {
             .with(INCOMPATIBLE.exit_code().into())
             .assert_has_words("needs a whole archive");
     }
+
     for flags in [
         "--skip-data",
         "--skip-vectors",
@@ -275,6 +277,7 @@ fn a_partial_or_damaged_archive_changes_nothing() {
             .run(&format!("{whole} --replace --force {flags}"))
             .with(2);
     }
+
     let mut command = world.command(&format!("{whole} --merge --force"));
     command.env("ELYSIACTL_REPLACE", "1");
     start(command).wait().with(2);

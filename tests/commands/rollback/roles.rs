@@ -25,12 +25,14 @@ fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
         support::post(world.sandbox.addr(), "/v1/authz/roles", &role.to_string());
     }
     let restore = back_up(&world, "") + " --name Next";
+
     for words in [&restore, "col copy Article Next"] {
         let words = format!("{words} --switch-alias Live --dry-run");
         world
             .run(&words)
             .with(0)
             .assert_has_words("has moved: exact, pattern; add");
+
         let forbidden = Rule::new(
             "GET",
             "/v1/authz/roles/",
@@ -44,6 +46,7 @@ fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
             .assert_has_words("lacks `read_roles`");
         world.sandbox.faults().clear();
     }
+
     let ended = world
         .run(&format!("{restore} --switch-alias Live --force"))
         .with(0);

@@ -49,6 +49,7 @@ impl Scene {
             command: String::new(),
             verb,
         };
+
         for name in ["User", "Doc", "Kept"] {
             let mut properties = vec![json!({"name": "title", "dataType": ["text"]})];
             properties
@@ -64,6 +65,7 @@ impl Scene {
                 }
             }
         }
+
         let restore = || {
             let archive = scene
                 .world
@@ -79,6 +81,7 @@ impl Scene {
             Verb::Copy => "col copy Kept Next".to_owned(),
             Verb::MergingCopy => "col copy Kept Doc --merge".to_owned(),
         };
+
         scene.expected = scene.store().dump("Doc");
         scene
     }

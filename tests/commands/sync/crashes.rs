@@ -37,6 +37,7 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
     let saved = sites.standby.path().join("saved");
     let servers = [source.snapshot(), standby.snapshot()];
     copy_folder(&state, &saved);
+
     let before = sites.standby.sandbox.requests().len();
     sites.sync(FLAGS).with(0);
     let log = sites.standby.sandbox.requests().split_off(before);
@@ -44,6 +45,7 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
     let batches = (1..)
         .zip(&log)
         .filter(|(_, it)| it.method == "POST" && it.path.starts_with("/v1/batch/objects"));
+
     let points = |row, moment| sample::of_row(row, EVERY, 1..=requests).map(move |it| (it, moment));
     let mut points: Vec<_> = points(0, Moment::Before)
         .chain(points(EVERY / 2, Moment::After))
@@ -51,6 +53,7 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
     if !sample::is_whole() {
         points.extend(batches.map(|(number, _)| (number, Moment::After)));
     }
+
     for &(number, moment) in &points {
         source.restore(&servers[0]);
         standby.restore(&servers[1]);
@@ -60,10 +63,12 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
             .standby
             .run_killed(&sites.words("Article", FLAGS), number, ("", "/"), moment);
         sites.source.wait_until_idle();
+
         // What the killed run has written is outdated now.
         for object in source.dump("Article").iter().skip(1).step_by(2) {
             update(source, object, &json!({"title": "later"}), 7);
         }
+
         let moment = format!("{what}, {moment:?} request {number}");
         let ended = sites.sync(FLAGS);
         assert_eq!(ended.code, Some(0), "{moment}: {ended:#?}");
@@ -71,6 +76,7 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
         assert_eq!(source.tenants("Article"), states, "{moment}");
         assert_eq!(sites.standby.unfinished(), None, "{moment}");
     }
+
     println!("{what}: {} of {} crash points", points.len(), requests * 2);
     assert!(requests > 20, "{requests}");
 }

@@ -92,6 +92,7 @@ impl History {
             changes: 0,
             ahead: 2 * PASSED,
         };
+
         for round in 0..8 {
             (0..3).for_each(|_| history.change_source());
             history.pass_time();
@@ -109,10 +110,12 @@ impl History {
                     .run_killed(&words, random.u64(10..60), ("", "/"), Moment::After);
                 continue;
             }
+
             let ended = sites.sync(FLAGS);
             assert_eq!(ended.code, Some(0), "{moment}: {ended:#?}");
             sites.assert_equal("Article", &moment);
         }
+
         // After all that, the record is still exact.
         let sites = &history.sites;
         sites
@@ -121,6 +124,7 @@ impl History {
             .add_tenant("Article", "z", Activity::Hot);
         sites.source.store().fill("Article", 5, 4, 99);
         sites.sync(FLAGS).with(0);
+
         let standby = sites.standby.store();
         let objects = standby.dump("Article");
         let object = &objects[history.random.usize(..objects.len())];

@@ -40,6 +40,7 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
     }
     store.fill(COLLECTION, 40, 4, 1);
     store.add_alias(ALIAS, COLLECTION);
+
     let night = Scene::backup(StoreKind::File);
     let expected = store.dump(COLLECTION);
     let archive = night
@@ -48,6 +49,7 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
         .unwrap()
         .archive
         .unwrap();
+
     spoil(store);
     if let Some(activity) = tenants {
         for tenant in ["a", "b"] {
@@ -56,6 +58,7 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
     }
     let states = store.tenants(COLLECTION);
     let spoilt = store.dump(COLLECTION);
+
     let options = wanted(RestoreOptions::new(archive));
     let keeps_old = !options.replace;
     let check = |store: &Store, moment: &str| {
@@ -70,16 +73,19 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
         assert_eq!(store.tenants(COLLECTION), states, "{moment}");
         support::assert_findable(store, name, moment);
     };
+
     let scene = Scene::new(Deed::Rollback(Box::new(options)), StoreKind::File, 2);
     let (outcome, pictures) = scene.photographed(&sandbox).await;
     assert_eq!(outcome.unwrap().exit_code, 0);
     check(store, "the clean run");
+
     for picture in &pictures {
         store.restore(&picture.server);
         if store.aliases()[ALIAS] != COLLECTION {
             check(store, &picture.moment);
         }
     }
+
     for (number, picture) in sample(&pictures) {
         let moment = format!("picture {number}, {}", picture.moment);
         let sandbox = scene.put_back(picture).await;
@@ -95,6 +101,7 @@ async fn goes_back(tenants: Option<Activity>, wanted: impl Fn(RestoreOptions) ->
             "{moment}"
         );
     }
+
     assert!(pictures.len() >= 30, "{}", pictures.len());
 }
 

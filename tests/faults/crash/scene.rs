@@ -207,6 +207,7 @@ impl Scene {
         session.state = session
             .state
             .wrapping(move |store| Box::new(WatchedStore(watching.clone(), store)));
+
         let watching = Arc::downgrade(&camera);
         sandbox.on_request(move |request| {
             let is_batch = request.path.ends_with("/BatchObjects")
@@ -219,6 +220,7 @@ impl Scene {
                 camera.shoot("a batch is stored and not indexed".to_owned());
             }
         });
+
         let server = sandbox.connection();
         let outcome = match &self.deed {
             Deed::Backup(..) => {
@@ -264,6 +266,7 @@ impl Scene {
                 self.clear(&session, &server, *method).await
             }
         };
+
         (outcome, camera.take_pictures())
     }
 

@@ -18,6 +18,7 @@ fn assert_refused(site: &Site, words: &str, code: i32, expected: &str) {
 fn flags_that_need_one_machine_are_refused_by_name() {
     let site = Site::of(World::with(10));
     let one = format!("--partition 0/2 --run-id x {CHECKPOINT}");
+
     for (words, expected) in [
         (
             format!("col backup Article -o b --format json {CHECKPOINT}"),
@@ -59,6 +60,7 @@ fn flags_that_need_one_machine_are_refused_by_name() {
     ] {
         assert_refused(&site, &words, 2, expected);
     }
+
     assert_refused(&site, FINISH, 10, "no task has started");
     assert_eq!(site.world.writes(), [""; 0]);
 }
@@ -71,6 +73,7 @@ fn a_task_must_match_the_job_with_its_run_id() {
     let words = format!("col backup Article -o {ARCHIVES}");
     site.run(&task(&words, 0, 2)).with(0);
     let archive = site.run("col backup Book -o plain").with(0).path();
+
     for (other, expected) in [
         (task(&words, 1, 3), "`partitions`"),
         (
@@ -101,12 +104,14 @@ fn a_task_must_match_the_job_with_its_run_id() {
     ] {
         assert_refused(&site, &other, 8, expected);
     }
+
     assert_refused(
         &site,
         &format!("jobs resume night --restart {CHECKPOINT}"),
         2,
         "jobs cancel",
     );
+
     site.run(&task(&format!("{words} --rate 9000/s"), 1, 2))
         .with(0);
     assert_refused(&site, &task(&words, 0, 2), 8, "pass another --run-id");

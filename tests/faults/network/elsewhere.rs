@@ -324,11 +324,13 @@ async fn no_object_of_a_collection_that_expires_goes_to_another_server() {
         let stored = send(address, "/v1/batch/objects", &json!({"objects": objects})).await;
         assert!(stored.contains("SUCCESS"));
         let archive = fixture.archive().await;
+
         let other = Sandbox::start_with(settings, Store::new()).await.unwrap();
         definition["class"] = json!("Copy");
         send(other.addr(), "/v1/schema", &definition).await;
         fixture.grpc_url = other.grpc_url();
         fixture.transport = Transport::Auto;
+
         let back = fixture.restore(&archive, "Copy").await.unwrap();
         assert_eq!((back.exit_code, back.tally.accepted), (0, 40), "{back:?}");
         assert_eq!(fixture.sandbox.store().count("Copy"), 40);
@@ -336,6 +338,7 @@ async fn no_object_of_a_collection_that_expires_goes_to_another_server() {
             (other.store().count("Copy"), other.count_calls("Batch")),
             (0, 0)
         );
+
         // At the right server they go over gRPC, unless it shows none of them.
         fixture.grpc_url = fixture.sandbox.grpc_url();
         let before = fixture.sandbox.count_calls("Batch");

@@ -88,6 +88,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
     }
     let snapshot = server.snapshot();
     let objects = server.dump("Article");
+
     for at in (0..first).chain(sample::one_in(step, first..)) {
         server.restore(&snapshot);
         let _ = std::fs::remove_dir_all(world.state_dir());
@@ -99,6 +100,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
             site.store.wait_until_idle();
             words = words.replace("ID", &world.unfinished().unwrap());
         }
+
         let refused = site.go_away(at, if is_stopped { usize::MAX } else { OUTAGE });
         let running = start(site.command(&words));
         while is_stopped && !running.ends_within(Duration::from_millis(5)) {
@@ -112,6 +114,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
         if is_stopped && ended.code == Some(4) {
             ended = site.run(&words);
         }
+
         assert_eq!(ended.code, Some(0), "request {at} of `{words}`: {ended:#?}");
         if let Some(check) = job.check {
             site.run(&of_case(check)).with(0);
@@ -120,6 +123,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
             server.dump("Article2") == objects,
             "request {at} of `{words}`"
         );
+
         if refused.load(Ordering::SeqCst) == 0 {
             assert!(at > 0, "`{words}` needs no store");
             return;
@@ -191,6 +195,7 @@ fn other_jobs() -> Vec<Job> {
         setup: EMPTY_TARGET,
         ..restore(words)
     };
+
     vec![
         Job {
             setup: ENCRYPTED_CHAIN,

@@ -123,6 +123,7 @@ async fn restore_survives(mut fixture: Fixture) {
     let store = fixture.sandbox.store().clone();
     let source = store.dump("Article");
     let nothing = Store::new().snapshot();
+
     let mut failed = Vec::new();
     for (number, fault) in FAULTS.into_iter().enumerate() {
         let mut last = 0;
@@ -133,6 +134,7 @@ async fn restore_survives(mut fixture: Fixture) {
             fixture.sandbox.faults().clear();
             let what = format!("{:?} at request {request}", fault());
             let rule = at(&fixture.sandbox, request, fault());
+
             let mut asked = fixture.restore_request(&archive, "Article");
             asked.name = None;
             let job = format!("restore-{number}-{request}");
@@ -140,6 +142,7 @@ async fn restore_survives(mut fixture: Fixture) {
             if fixture.struck(rule) == 0 {
                 break;
             }
+
             let back = match back {
                 Ok(back) => back,
                 Err(error) => {
@@ -158,6 +161,7 @@ async fn restore_survives(mut fixture: Fixture) {
         }
         assert!(last > 10, "only {last} requests were struck");
     }
+
     assert!(failed.is_empty(), "{}", failed.join("\n"));
     fixture.sandbox.stop().await;
 }

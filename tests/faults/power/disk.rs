@@ -185,6 +185,7 @@ impl Disk {
         let mut survives = |percent: u8| random.u8(..100) >= percent;
         let mut names = BTreeMap::new();
         let mut files = BTreeMap::<Inode, File>::new();
+
         for (change, durable) in changes.iter().zip(durability(changes)) {
             let inode = change.inode;
             match &change.call {
@@ -212,6 +213,7 @@ impl Disk {
                 names.extend(change.new_name.clone().map(|name| (name, inode)));
             }
         }
+
         let mut found = Files::new();
         let mut folders = vec![(0, PathBuf::new())];
         while let Some((folder, path)) = folders.pop() {

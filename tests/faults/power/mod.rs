@@ -151,6 +151,7 @@ fn a_missing_sync_is_found() {
         let complaint = without_sync(scenario, forgets, loss);
         assert!(complaint.contains(expected), "{complaint}");
     };
+
     found(
         DOCUMENT,
         |it| it.ends_with(".partial"),
@@ -169,6 +170,7 @@ fn a_missing_sync_is_found() {
         Loss::ALL,
         "cannot be restored",
     );
+
     found(
         DOCUMENT,
         |it| it.ends_with("journal/db"),

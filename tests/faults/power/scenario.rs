@@ -237,6 +237,7 @@ impl Trial {
             format!("{ended:#?}")
         })?;
         self.check_safe(state)?;
+
         // An earlier run may have crashed before the end of its job was durable.
         if let Some(job) = self.unfinished()? {
             require(self.has_crashed, || format!("job {job} is unfinished"))?;
@@ -244,11 +245,13 @@ impl Trial {
             require(ended.code == Some(0), || format!("{ended:#?}"))?;
         }
         self.check_settled()?;
+
         let is_cleared = matches!(self.goal, Goal::Empty | Goal::ArchiveThenEmpty);
         let expected: &[Dumped] = if is_cleared { &[] } else { &self.objects };
         require(self.store().dump(ARTICLE) == expected, || {
             format!("{ARTICLE} has {} objects", self.store().count(ARTICLE))
         })?;
+
         match self.goal {
             Goal::Archive => {
                 let name = name_of(&ended.path());

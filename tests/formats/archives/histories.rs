@@ -77,12 +77,14 @@ fn live_through(seed: u64) -> usize {
     let night = format!(
         "{NIGHT} {inactive} --format {format} --transport {transport} {encryption} --batch-size 20 --resume"
     );
+
     let mut nights = BTreeMap::new();
     for _ in 0..7 {
         if random.bool() {
             let moment = [Moment::Before, Moment::After][random.usize(..2)];
             world.run_killed(&night, random.u64(8..30), ("", "/"), moment);
         }
+
         let tenants = world.store().tenants(ARTICLE);
         let archive = world.run(&night).with(0).path();
         let full = world
@@ -94,6 +96,7 @@ fn live_through(seed: u64) -> usize {
             state.retain(|it| tenants[&it.tenant] == Activity::Hot);
         }
         nights.insert(name_of(&archive), (state, digest(&world, &full, "")));
+
         if random.u8(..3) == 0 {
             world
                 .run(&format!(
@@ -104,6 +107,7 @@ fn live_through(seed: u64) -> usize {
         }
         pass_day(&world, &mut random, has_tenants);
     }
+
     for archive in listed(&world) {
         // A run that was to be killed may have finished first.
         let Some((state, full)) = nights.get(archive["file"].as_str().unwrap()) else {
@@ -120,6 +124,7 @@ fn live_through(seed: u64) -> usize {
             "seed {seed}: {path:?}"
         );
     }
+
     nights.keys().filter(|name| name.contains("_diff_")).count()
 }
 

@@ -140,6 +140,7 @@ fn an_edited_table_is_merged_without_flags_and_changes_only_what_was_edited() {
             .run(&format!("col restore a.json --name {name}"))
             .with(0);
     };
+
     restore(&objects, "All");
     let archive = world
         .run("col backup All -o b --format parquet")
@@ -153,11 +154,13 @@ fn an_edited_table_is_merged_without_flags_and_changes_only_what_was_edited() {
         world.path().as_os_str(),
     ];
     support::python::with_arguments(env!("CARGO_TARGET_TMPDIR"), &arguments).unwrap();
+
     let mut edited = objects.clone();
     edited
         .iter_mut()
         .for_each(|it| it["properties"]["title"] = json!("edited"));
     restore(&edited, "Expected");
+
     for library in ["pandas", "polars", "duckdb", "pyarrow"] {
         let name = library.to_uppercase();
         restore(&objects, &name);

@@ -65,6 +65,7 @@ fn way() -> impl Strategy<Value = Way> {
     ];
     let faults = proptest::collection::vec((fault, any::<u64>(), 0.01..0.2f64), 0..4);
     let stops = proptest::collection::vec(1..60u64, 0..4);
+
     (
         prop_oneof![1 => 1..8u32, 5 => 8..120u32],
         1..6u32,
@@ -178,6 +179,7 @@ async fn comes_back_equal(world: World, way: Way) {
         transport: way.transport,
         ..sandbox.connection()
     };
+
     let mut request = backup_request(&server, "World", &folder.path().join("out"));
     request.format = way.format;
     request.codec = way.codec;
@@ -197,6 +199,7 @@ async fn comes_back_equal(world: World, way: Way) {
         verify(&archive).unwrap().object_count,
         expected.len() as u64
     );
+
     let request = restore_request(&server, &archive, Some("Copy"));
     let back = run(&way, &folder.path().join("restore"), async |session| {
         restore(session, &request).await
@@ -208,6 +211,7 @@ async fn comes_back_equal(world: World, way: Way) {
         (0, expected.len() as u64),
         "{back:?}"
     );
+
     assert!(
         sandbox.store().dump("Copy") == expected,
         "other objects came back"
@@ -216,6 +220,7 @@ async fn comes_back_equal(world: World, way: Way) {
         sandbox.store().tenants("Copy"),
         sandbox.store().tenants("World")
     );
+
     sandbox.stop().await;
 }
 
@@ -309,6 +314,7 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
     let mut session = support::session(&folder.path().join("state"));
     session.store = StoreKind::File;
     session.tuning.batch_size = Some(7);
+
     let mut request = backup_request(&sandbox.connection(), &class, &folder.path().join("out"));
     request.inactive = Inactive::Activate;
     (request.format, request.codec) = if is_document {
@@ -318,6 +324,7 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
     };
     let saved = backup(&session, &request).await.unwrap();
     assert_eq!(saved.exit_code, 0, "{saved:?}");
+
     let back = restore_request(&sandbox.connection(), &saved.archive.unwrap(), Some(&copy));
     let back = restore(&session, &back).await.unwrap();
     assert_eq!(
@@ -325,12 +332,14 @@ async fn shape_comes_back(bench: &Bench, shape: Shape, is_document: bool) {
         (0, saved.tally.accepted),
         "{back:?}"
     );
+
     assert_eq!(store.dump(&copy), store.dump(&class));
     assert_eq!(store.tenants(&copy), store.tenants(&class));
     let mut old = store.definition(&class).unwrap();
     let new = store.definition(&copy).unwrap();
     old["class"] = new["class"].clone();
     assert_eq!(old, new);
+
     let client = Client::new(&Connection::to(sandbox.url()), Role::Target).unwrap();
     #[allow(
         clippy::disallowed_methods,

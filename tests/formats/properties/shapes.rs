@@ -159,6 +159,7 @@ impl Shape {
         if !self.tenants.is_empty() {
             out["tenant"] = tenant(random.usize(..self.tenants.len())).into();
         }
+
         let mut row =
             |length: u8| -> Vec<f32> { (0..length).map(|_| float(&mut random)).collect() };
         match &self.vectors {
@@ -188,6 +189,7 @@ impl Shape {
                 out["vectors"] = vectors.into();
             }
         }
+
         // Some objects have no vector.
         if seed.values.is_multiple_of(7) {
             out["vector"] = Value::Null;

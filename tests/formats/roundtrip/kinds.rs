@@ -84,6 +84,7 @@ fn data_types() -> Kind {
     properties.push(json!({"name": "object", "dataType": ["object"], "nestedProperties": nested}));
     properties
         .push(json!({"name": "objects", "dataType": ["object[]"], "nestedProperties": nested}));
+
     let values = [
         json!({"text": "Ünïcode 東京 😀 \u{0}\u{1}\u{1f}\u{2028}<>&\"\\", "texts": ["", "b", "\u{feff}"]}),
         json!({"int": i64::MIN, "ints": [i64::MAX, (1i64 << 53) + 1, 0, -1]}),
@@ -100,6 +101,7 @@ fn data_types() -> Kind {
         json!({"objects": [{"i": 1}, {"s": "\u{0}"}, {"l2": {"l3": []}}]}),
         json!({}),
     ];
+
     let objects = values
         .into_iter()
         .enumerate()
@@ -220,6 +222,7 @@ async fn comes_back_over(
     request.codec = codec;
     let store = sandbox.store();
     let expected = store.dump("Kind");
+
     let saved = backup(&session, &request)
         .await
         .unwrap_or_else(|error| panic!("{what}: {error:?}"));
@@ -231,11 +234,13 @@ async fn comes_back_over(
         expected.len() as u64,
         "{what}"
     );
+
     let copy = format!("Copy{}{}{transport:?}", format.name(), codec.name());
     let back = restore(&session, &restore_request(&server, &archive, Some(&copy))).await;
     let back = back.unwrap_or_else(|error| panic!("{what}: {error:?}"));
     let counts = (back.exit_code, back.tally.accepted, back.tally.rejected);
     assert_eq!(counts, (0, expected.len() as u64, 0), "{what}: {back:?}");
+
     let found = store.dump(&copy);
     for (one, other) in expected.iter().zip(&found) {
         assert!(one == other, "{what}: {one:.600?}\n{other:.600?}");

@@ -43,6 +43,7 @@ async fn a_collection_is_restored_equal_in_every_format_and_compression() {
     let objects = support::sample::size(234_u64, 1_234);
     let sandbox = sandbox_with("Article", objects as usize).await;
     let connection = sandbox.connection();
+
     for (format, codec) in [
         (Format::Json, Codec::None),
         (Format::Json, Codec::Gzip),
@@ -66,6 +67,7 @@ async fn a_collection_is_restored_equal_in_every_format_and_compression() {
             (0, objects),
             "{saved:?}"
         );
+
         let copy = format!("Copy{}{}", format.name(), codec.name());
         let archive = saved.archive.unwrap();
         assert_eq!(verify(&archive).unwrap().object_count, objects);
@@ -80,11 +82,13 @@ async fn a_collection_is_restored_equal_in_every_format_and_compression() {
             (0, objects),
             "{back:?}"
         );
+
         assert!(
             sandbox.store().dump("Article") == sandbox.store().dump(&copy),
             "{format:?} {codec:?} differs"
         );
     }
+
     sandbox.stop().await;
 }
 

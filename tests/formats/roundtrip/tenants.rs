@@ -210,6 +210,7 @@ async fn offloaded_tenants_are_reported_and_the_others_are_backed_up_and_restore
     sandbox
         .store()
         .set_activity("Kind", "t001", Activity::Frozen);
+
     let (folder, session) = folder_and_session();
     let mut request = backup_request(&support::rest(&sandbox), "Kind", &folder.path().join("out"));
     request.inactive = Inactive::Activate;
@@ -224,6 +225,7 @@ async fn offloaded_tenants_are_reported_and_the_others_are_backed_up_and_restore
         "{:?}",
         saved.notes
     );
+
     let back = restore(
         &session,
         &restore_request(
@@ -236,6 +238,7 @@ async fn offloaded_tenants_are_reported_and_the_others_are_backed_up_and_restore
     .unwrap();
     assert_eq!((back.exit_code, back.tally.accepted), (3, 15), "{back:?}");
     assert!(!sandbox.store().tenants("Copy").contains_key("t001"));
+
     for job in list_jobs(&session.state).unwrap() {
         let path = session.state.folder(&job.id).join("report.json");
         let report: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
@@ -250,6 +253,7 @@ async fn offloaded_tenants_are_reported_and_the_others_are_backed_up_and_restore
         assert!(report["archive"]["digest"].is_string());
         assert_eq!(report["rejects"]["count"], 0);
     }
+
     sandbox.stop().await;
 }
 

@@ -139,6 +139,7 @@ fn thirty_nights_with_a_prune_after_each_leave_what_the_table_says() {
             desk.run(&prune).with(0);
             place.age_deletions();
         }
+
         let expected = [
             // The tag.
             "07_05", // Without vectors: a group of its own.
@@ -153,6 +154,7 @@ fn thirty_nights_with_a_prune_after_each_leave_what_the_table_says() {
             "{}",
             place.address
         );
+
         // The next prune removes the last remains.
         let prune = format!(
             "backups prune --from {} --keep-last 99 --force",
@@ -233,6 +235,7 @@ fn no_decision_depends_on_the_catalogue_file() {
         };
         let listed = list();
         let whole = std::fs::read_to_string(&catalogue).unwrap();
+
         // Two runs that wrote at once, an archive that does not exist, and one that is missing.
         let stale = whole
             .replace(&names[2], "Article_full_20270101_020000")
@@ -254,6 +257,7 @@ fn no_decision_depends_on_the_catalogue_file() {
                 Some(text) => std::fs::write(&catalogue, text).unwrap(),
                 None => drop(std::fs::remove_file(&catalogue)),
             };
+
             spoil();
             let plan = desk.run(&format!(
                 "backups prune --keep-last 1 --dry-run --json --from {from}"
@@ -277,6 +281,7 @@ fn no_decision_depends_on_the_catalogue_file() {
             if what == "wrong" {
                 continue;
             }
+
             spoil();
             assert_eq!(list(), listed, "{what} at {from}");
             assert_eq!(

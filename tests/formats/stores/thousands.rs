@@ -70,11 +70,13 @@ fn archives_with_many_parts_are_opened_one_at_a_time() {
     }
     // The newest archive is small, as a differential would be.
     desk.run(&backup).with(0);
+
     let late = StoreFault::Late(std::time::Duration::from_millis(100));
     desk.store
         .fail(move |_, path| path.ends_with("/manifest.json").then_some(late));
     desk.run("backups prune --from s3://backups/a --keep-last 1 --dry-run")
         .with(0);
+
     let mut reads = desk.store.requests();
     reads.retain(|(method, path)| {
         *method == "GET"

@@ -107,6 +107,7 @@ impl Session<'_> {
                 .map(str::to_owned)
                 .or(self.shard.take());
         }
+
         let other_text = OTHER_TEXT
             .iter()
             .any(|(file, seq, _)| *file == self.name && *seq == exchange.seq);
@@ -119,10 +120,12 @@ impl Session<'_> {
                 erase(side, &["body", "error", "*", "message"]);
             }
         }
+
         let what = format!("{} {}", request.method, request.path);
         if let Some(differs) = self.compare(exchange, &what, &wanted, &found) {
             return Some(differs);
         }
+
         let spelling = response
             .body
             .as_ref()

@@ -30,6 +30,7 @@ fn steps(text: &str) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let mut block = "";
     let mut indent = "";
+
     for (at, line) in text.lines().enumerate() {
         // A block in a numbered step is indented.
         if block.is_empty() {
@@ -47,6 +48,7 @@ fn steps(text: &str) -> Vec<Step> {
             }
             continue;
         }
+
         if let Some(function) = line.strip_prefix("<!--scene:") {
             steps.push(Step {
                 line: at + 1,
@@ -54,6 +56,7 @@ fn steps(text: &str) -> Vec<Step> {
                 shown: None,
             });
         }
+
         match (block, line.strip_prefix("$ ")) {
             ("sh", _) => {
                 let step = steps.last_mut().unwrap();
@@ -72,6 +75,7 @@ fn steps(text: &str) -> Vec<Step> {
             _ => {}
         }
     }
+
     steps
 }
 

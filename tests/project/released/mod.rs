@@ -201,6 +201,7 @@ impl Collection {
         for tenant in &self.tenants {
             store.add_tenant(name, tenant, Activity::Hot);
         }
+
         let mut with_references = Vec::new();
         // Objects that had the same creation time get the same one again.
         let mut batches = std::collections::BTreeMap::<i64, Vec<Value>>::new();
@@ -223,6 +224,7 @@ impl Collection {
                 }
             }
         }
+
         let write = |objects: &[Value]| {
             let body = json!({"objects": objects}).to_string();
             let reply = support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
@@ -237,11 +239,13 @@ impl Collection {
             write(&with_references);
         }
         assert_eq!(store.count(name), batches.values().flatten().count());
+
         for objects in &self.objects {
             if let Some(updated) = objects.updated {
                 objects.set_times(world, name, updated);
             }
         }
+
         for alias in &self.aliases {
             store.add_alias(alias, name);
         }

@@ -30,6 +30,7 @@ pub fn script(seed: u64, has_old_program: bool) -> Vec<String> {
     } else {
         None
     };
+
     // Most months have a backup every third day, which costs a third and has the same cases.
     let period = if random.u8(..10) == 0 { 1 } else { 3 };
     let mut setup = format!("{treatment} keep={} period={period}", random.u8(1..4));
@@ -46,6 +47,7 @@ pub fn script(seed: u64, has_old_program: bool) -> Vec<String> {
     ] {
         setup += if is_chosen { word } else { "" };
     }
+
     let mut draw = Draw {
         random,
         lines: vec![setup],
@@ -150,6 +152,7 @@ impl Draw {
         let tenant = self.tenant();
         let kill = self.kill();
         let moment = format!("m{}m", self.lines.len());
+
         match self.random.u8(..30) {
             0..2 => {
                 self.add(&format!("{kill}; night"));

@@ -184,6 +184,7 @@ impl Month {
             Treatment::Every(_) => &(stored | &loss.stored),
             _ => stored,
         };
+
         let present = self.ledger.contents();
         let object = |place: Place, number: &u32| present.get(&place).and_then(|it| it.get(number));
         let mut lacking = BTreeSet::new();
@@ -199,6 +200,7 @@ impl Month {
                 }
             }
         }
+
         // If encryption has hidden an earlier loss, the alarm may be about that one, and this one is hidden in turn.
         let may_be_hidden = self.site.setup.is_encrypted && !self.hidden_losses.is_empty();
         lacking.retain(|it| {
@@ -209,6 +211,7 @@ impl Month {
             "all fixes have run, but saved objects are missing",
             format!("{lacking:?}"),
         )?;
+
         let roles = self
             .site
             .setup

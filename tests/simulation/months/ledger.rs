@@ -343,6 +343,7 @@ impl Ledger {
         let Some(versions) = self.versions.get(&place) else {
             return Some(format!("{place:?} has never existed"));
         };
+
         let span = point.span(place.1);
         let mut listed = versions[span.start..=span.end].iter();
         let Some(found) = recovered.get(&place) else {
@@ -353,6 +354,7 @@ impl Ledger {
         if listed.all(|it| it.objects.is_none()) {
             return Some(format!("{place:?} is back, although it was deleted"));
         }
+
         // A reference may be missing only if the server itself lacked its target at one of the backups.
         let users = ("User", place.1);
         let is_dangling = |number: &u32| {
@@ -381,6 +383,7 @@ impl Ledger {
                         number == same && saved.title == found.title && has_references
                     })
         };
+
         let allowed = Vec::from_iter(
             versions[span.oldest..=span.end]
                 .iter()

@@ -53,9 +53,11 @@ impl Month {
         let is_backup = is_at_home && has(words, "backup") && !self.is_server_empty();
         let before = is_backup.then(|| self.site.home.activities());
         let stored = self.site.vault.objects();
+
         let kill = self.kill.take();
         let ended = self.site.run(seat, words, kill);
         self.last = Some(ended.clone());
+
         let time = self.site.now();
         self.site.vault.refresh();
         for name in self.site.vault.names() {
@@ -64,6 +66,7 @@ impl Month {
                 self.made.insert(name, time);
             }
         }
+
         self.is_troubled |= ended.code.is_none();
         if let Some(before) = &before {
             let after = &self.site.home.activities();
@@ -93,12 +96,14 @@ impl Month {
             self.sleeping.clear();
             self.is_troubled = true;
         }
+
         let hides_counts = ended.stdout.contains("hide their counts");
         require(
             !hides_counts || self.site.setup.is_encrypted,
             "`status` finds no counts in archives that are not encrypted",
             "",
         )?;
+
         // After an earlier loss that nobody has dealt with, the operator must choose, and gives up all that came later.
         if is_at_home && ended.code == Some(15) && self.has_hidden_loss() {
             self.loss = None;
@@ -114,6 +119,7 @@ impl Month {
             loss.is_declared_uncounted |=
                 hides_counts || ended.stderr.contains("left alone and not counted");
         }
+
         self.check_deletions(&stored)?;
         Ok(ended)
     }
@@ -315,6 +321,7 @@ impl Month {
             || self.has_hidden_unsaved_tenants
             || self.loss.as_ref().is_some_and(|it| it.has_unsaved_tenants);
         let mut lacks_holder = false;
+
         for round in 0.. {
             lacks_holder |= round > 0 && self.has_met_pruned_holder();
             let status = self.run_line("status --json")?;
@@ -331,6 +338,7 @@ impl Month {
                 self.is_troubled = false;
                 return Ok(());
             }
+
             // What was only in a lost archive cannot return, so the operator finally takes the other choice.
             // The same holds for what no backup had to save, but all that the archives have must be back by then.
             let has_lost_archive = !self.lost_archives.is_empty();
@@ -341,6 +349,7 @@ impl Month {
                 break;
             }
             self.loss.take_if(|_| gives_up && has_lost_archive);
+
             // The operator knows of the accident, and so also wants the tenants that had shrunk before the alarm.
             if round == 0 && self.loss.is_some() {
                 for words in printed::optional_repairs(&status) {
@@ -362,6 +371,7 @@ impl Month {
                 }
             }
         }
+
         Err(Finding::new(
             "the fixes of `status` do not end its problems",
             "",

@@ -67,6 +67,7 @@ impl Month {
             .join(name);
         let nights: Value =
             serde_json::from_slice(&std::fs::read(folder.join("nights.json")).unwrap()).unwrap();
+
         let (mut time, mut state) = Default::default();
         for night in list(&nights) {
             time = night["started"].as_i64().unwrap();
@@ -88,9 +89,11 @@ impl Month {
                 );
             }
         }
+
         self.site.pass(time + 60 - self.site.now());
         self.site.label = Some("example".to_owned());
         self.site.write_profile();
+
         copy_folder(&folder.join("files/vault"), &self.site.vault.folder);
         for path in entries(&self.site.vault.folder)
             .iter()

@@ -230,6 +230,7 @@ impl Site {
         }
         // The operator hands out the keys of an earlier recovery, and deletes their file.
         let _ = std::fs::remove_file(self.world.at("keys.json"));
+
         let launch = || start(self.command(seat, words));
         let running = match kill {
             None => launch(),
@@ -248,6 +249,7 @@ impl Site {
                     .0
             }
         };
+
         let collection = self.kills_reading.take();
         if let Some(collection) = &collection {
             while !running.ends_within(Duration::from_millis(1)) {
@@ -257,6 +259,7 @@ impl Site {
                 }
             }
         }
+
         running.wait_for_output();
         if kill.is_some() || collection.is_some() {
             // A killed process leaves the shared memory of libfaketime behind, which would stop one with the same id.
@@ -266,6 +269,7 @@ impl Site {
         }
         let ended = running.wait();
         self.was_killed = ended.code.is_none();
+
         let end = ended
             .code
             .map_or("killed".to_owned(), |code| format!("exit {code}"));

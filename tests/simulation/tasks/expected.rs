@@ -49,6 +49,7 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
     } else {
         &[]
     };
+
     for name in sources {
         let part = selected(draw, before, name);
         let empty = Collection {
@@ -74,6 +75,7 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
             write(draw.verb, there, tenant);
         }
     }
+
     if draw.verb == Verb::RestoreAndSwitch && before.alias.is_some() {
         // Applications expect the tenants to be active that they use now.
         for (name, tenant) in &mut model.collections.get_mut("DocNext").unwrap().tenants {
@@ -83,6 +85,7 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
                 .is_some_and(|it| it.is_active);
         }
     }
+
     let restores_alias =
         matches!(draw.verb, Verb::Restore | Verb::RestoreAll) && draw.schema.has_alias;
     let refused = drop_refused_references(&mut model, before);
@@ -101,6 +104,7 @@ pub fn after(draw: &Draw, before: &Model) -> Expected {
     if restores_alias || draw.verb.switches_alias() && !is_incomplete {
         model.alias = Some(draw.target_of("Doc"));
     }
+
     Expected {
         model,
         exit_code: if is_incomplete { 3 } else { 0 },

@@ -23,6 +23,7 @@ pub fn due(draw: &Draw, before: &Model) -> Vec<Refusal> {
             shows_in_dry_run,
         }));
     };
+
     for name in draw.sources() {
         let part = selected(draw, before, name);
         if !verb.is_restore() {
@@ -48,6 +49,7 @@ pub fn due(draw: &Draw, before: &Model) -> Vec<Refusal> {
             true,
             "refused: the references of a tenant would be lost, because the same tenant is skipped where they lead",
         );
+
         let Some(target) = before.collections.get(&draw.target_of(name)) else {
             continue;
         };
@@ -65,6 +67,7 @@ pub fn due(draw: &Draw, before: &Model) -> Vec<Refusal> {
             "refused: an object differs, and the operator has asked to stop in that case",
         );
     }
+
     due
 }
 

@@ -32,6 +32,7 @@ pub fn history(draw: &Draw) -> Vec<Model> {
         }
         history.push(model.clone());
     }
+
     let is_merge = matches!(draw.verb, Verb::CopyInto(_));
     let docs = model
         .collections
@@ -40,6 +41,7 @@ pub fn history(draw: &Draw) -> Vec<Model> {
     for (change, tenant) in &draw.changes {
         apply(draw, docs, *change, TENANTS[*tenant]);
     }
+
     for (name, states) in [
         ("Doc", draw.active_now.docs),
         ("User", draw.active_now.users),
@@ -51,6 +53,7 @@ pub fn history(draw: &Draw) -> Vec<Model> {
                 .and_modify(|it| it.is_active = is_active);
         }
     }
+
     if is_merge {
         // The source has the later version of one object.
         let first = model
@@ -62,12 +65,14 @@ pub fn history(draw: &Draw) -> Vec<Model> {
             .next();
         first.unwrap().objects.entry(5).and_modify(edit);
     }
+
     if matches!(draw.verb, Verb::Restore | Verb::RestoreAll) {
         model
             .collections
             .retain(|name, _| !draw.sources().contains(&name.as_str()));
         model.alias = None;
     }
+
     history.push(model.clone());
     if let (Some(tenant), Some(users)) = (draw.deleted_user, model.collections.get_mut("User")) {
         let tenant = if users.has_tenants { tenant } else { "" };
@@ -83,6 +88,7 @@ fn collection(draw: &Draw, name: &str) -> Collection {
     let mut properties = vec![("title", "text"), ("rank", "int"), ("edition", "int")];
     properties.extend((is_doc && schema.refers_to_users).then_some(("owners", "User")));
     properties.extend((is_doc && schema.refers_to_itself).then_some(("parent", "Doc")));
+
     let (has_tenants, states, sizes) = if is_doc {
         (schema.has_tenants, draw.active_at_backup.docs, draw.sizes)
     } else {
@@ -108,6 +114,7 @@ fn collection(draw: &Draw, name: &str) -> Collection {
         };
         (name.to_string(), tenant)
     };
+
     Collection {
         properties: properties
             .into_iter()

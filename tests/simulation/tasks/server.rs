@@ -229,6 +229,7 @@ impl<'a> Server<'a> {
                 &property(added, of),
             );
         }
+
         let tenants = format!("schema/@{name}/tenants");
         for deleted in old
             .tenants
@@ -245,6 +246,7 @@ impl<'a> Server<'a> {
         if new.has_tenants && !added.is_empty() {
             self.send("POST", &tenants, &added.into());
         }
+
         // The other objects may refer to that of rank 0, so it is written first.
         let mut batches = [Vec::new(), Vec::new()];
         for (tenant, Tenant { objects, .. }) in &new.tenants {

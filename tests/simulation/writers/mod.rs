@@ -184,6 +184,7 @@ impl Scene {
         self.version += 1;
         let version = self.version;
         let next = self.random.usize(3..ANCHORS);
+
         let event = match self.random.u8(..9) {
             0 if !key.0.is_empty() => {
                 key = self::key(&format!("new{version}"), 0);
@@ -199,6 +200,7 @@ impl Scene {
                 next: Some(next),
             }),
         };
+
         let (tenant, id) = &key;
         let name = self.store().aliases().remove(ALIAS).unwrap();
         let path = |rest: &str| format!("/v1/objects/{name}/{id}{rest}?tenant={tenant}");
@@ -211,6 +213,7 @@ impl Scene {
             ),
             _ => self.send("DELETE", &path(""), &Value::Null),
         };
+
         if reply.starts_with("HTTP/1.1 20") && !reply.contains("FAILED") {
             self.record(key, event);
         } else if !reply.starts_with("HTTP/1.1 404") {
@@ -323,6 +326,7 @@ impl Serve for Scene {
         if self.pid.is_none() {
             return String::new();
         }
+
         if let Some(requests) = self.requests_since_restart {
             (1..=3).for_each(|node| self.store().set_down(node, requests / 3 == 2 * node - 2));
             self.requests_since_restart = Some(requests + 1);
@@ -334,6 +338,7 @@ impl Serve for Scene {
         if self.random.u8(..8) == 0 {
             self.write();
         }
+
         let is_struck = !request.written().is_empty() && self.is_struck();
         let mut reply = String::new();
         if !is_struck || self.random.bool() {
@@ -365,6 +370,7 @@ impl Serve for Scene {
                 self.record(key, Event::Job(access));
             }
         }
+
         if self.histories.len() == 1 && self.store().aliases()[ALIAS] == NEXT {
             self.histories.push(BTreeMap::new());
         }
@@ -398,6 +404,7 @@ pub fn run(seed: u64) -> Result<(), String> {
     let fault = FAULTS[seed as usize / COMMANDS.len() % FAULTS.len()];
     let has_tenants = (seed + seed / CASES) % 2 == 1;
     let tenants: &[&str] = if has_tenants { &["a", "b"] } else { &[""] };
+
     let store = Store::cluster(if fault == Fault::RollingRestart { 3 } else { 1 });
     let operator = World::over(Settings::default(), store.clone());
     let numbers = tenants
@@ -420,10 +427,12 @@ pub fn run(seed: u64) -> Result<(), String> {
         refusals: Vec::new(),
         random,
     };
+
     scene.create(LIVE, tenants, before);
     scene.create("Source", tenants, archived);
     store.add_alias(ALIAS, LIVE);
     let archive = operator.run("col backup Source -o b").with(0).path();
+
     let restore = format!(
         "col restore {} --force --batch-size 12 --name",
         archive.display()
@@ -443,6 +452,7 @@ pub fn run(seed: u64) -> Result<(), String> {
             format!("col check {LIVE} --repair --force")
         }
     };
+
     let scene = Arc::new(Mutex::new(scene));
     let mut words = words + " --resume";
     let mut trace = format!("seed {seed}: {command:?} with {fault:?}\n");
@@ -458,10 +468,12 @@ pub fn run(seed: u64) -> Result<(), String> {
             (None, _) => {}
         }
     };
+
     let mut scene = scene.lock().unwrap();
     (1..=3).for_each(|node| store.set_down(node, false));
     (0..4).for_each(|_| scene.write());
     store.repair_replicas();
+
     let mut findings = scene.findings();
     findings.extend((!matches!(code, 0 | 3)).then(|| format!("exit code {code}")));
     findings.extend((scene.strikes == 0).then(|| "no fault has struck".to_owned()));

@@ -161,6 +161,7 @@ impl ObjectStore {
             .enable_all()
             .build()
             .unwrap();
+
         let plan: Arc<Mutex<Option<Plan>>> = Arc::default();
         let served: Arc<Mutex<VecDeque<(Method, String)>>> = Arc::default();
         let uploads: Arc<Mutex<Vec<HeaderMap>>> = Arc::default();
@@ -189,6 +190,7 @@ impl ObjectStore {
                 serve(&service, request, fault).await
             }
         };
+
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"));
         let listener = listener.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -196,6 +198,7 @@ impl ObjectStore {
         let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
         let router = axum::Router::new().fallback(answer);
         runtime.spawn(async move { axum::serve(listener, router).await });
+
         ObjectStore {
             runtime: Some(runtime),
             folder,
@@ -305,6 +308,7 @@ async fn serve(service: &Service, request: Request, fault: Option<StoreFault>) -
         Some(StoreFault::Silence) => tokio::time::sleep(Duration::from_secs(3600)).await,
         _ => {}
     }
+
     let is_deletion = request.uri().query() == Some("delete");
     let is_head = request.method() == Method::HEAD;
     let mut answer = service.call(request).await;
@@ -320,6 +324,7 @@ async fn serve(service: &Service, request: Request, fault: Option<StoreFault>) -
             );
         }
     }
+
     match fault {
         Some(StoreFault::ResetAfter) => cut(),
         Some(StoreFault::WrongTag) => {

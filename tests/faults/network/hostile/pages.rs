@@ -68,6 +68,7 @@ async fn an_invalid_page_is_an_error_and_leaves_no_archive() {
         .definition("Article")
         .unwrap()
         .to_string();
+
     for (number, (what, page)) in pages().into_iter().enumerate() {
         let definition = definition.clone();
         let liar = Liar::start(Box::new(move |line, stream| {
@@ -76,6 +77,7 @@ async fn an_invalid_page_is_an_error_and_leaves_no_archive() {
                 None => reply(stream, &page),
             }
         }));
+
         let mut request = fixture.backup_request();
         request.connection.url = liar.url.clone();
         request.destination = fixture.path().join(format!("out{number}"));
@@ -99,6 +101,7 @@ async fn an_invalid_page_is_an_error_and_leaves_no_archive() {
             "{what}"
         );
     }
+
     fixture.sandbox.stop().await;
 }
 

@@ -31,6 +31,7 @@ async fn any_other_invalid_reply_is_an_error() {
         b"{\"version\":7,\"class\":1}",
         b"\"x\"",
     ];
+
     let mut number = 0;
     for call in [
         "/v1/meta",
@@ -47,6 +48,7 @@ async fn any_other_invalid_reply_is_an_error() {
                     _ => reply(stream, &lie),
                 }
             }));
+
             number += 1;
             let mut request = fixture.backup_request();
             request.connection.url = liar.url.clone();
@@ -54,6 +56,7 @@ async fn any_other_invalid_reply_is_an_error() {
                 .await
                 .unwrap_err();
             assert_ne!(error.kind(), Kind::Failed, "{call}: {}", shown(&error));
+
             let mut request = fixture.restore_request(&archive, "Copy");
             request.connection.url = liar.url.clone();
             let error = restore(&fixture.session(&format!("r{number}")), &request)
@@ -62,6 +65,7 @@ async fn any_other_invalid_reply_is_an_error() {
             assert_ne!(error.kind(), Kind::Failed, "{call}: {}", shown(&error));
         }
     }
+
     fixture.sandbox.stop().await;
 }
 
@@ -90,6 +94,7 @@ async fn invalid_or_endless_tenants_and_aliases_are_an_error() {
         Some(b"[{\"name\":1}]"),
         None,
     ];
+
     for (number, (call, definition)) in calls.into_iter().enumerate() {
         for (nth, lie) in lies.into_iter().enumerate() {
             let definition = definition.clone();
@@ -103,6 +108,7 @@ async fn invalid_or_endless_tenants_and_aliases_are_an_error() {
                     ),
                 }
             }));
+
             let mut request = fixture.backup_request();
             request.connection.url = liar.url.clone();
             let name = format!("{number}-{nth}");
@@ -120,6 +126,7 @@ async fn invalid_or_endless_tenants_and_aliases_are_an_error() {
             }
         }
     }
+
     fixture.sandbox.stop().await;
 }
 

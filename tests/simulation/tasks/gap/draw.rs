@@ -150,6 +150,7 @@ fn choose_flags(task: &mut Draw, random: &mut Rng) {
     if flags.inactive == Inactive::Unsaid {
         flags.inactive = Inactive::Activate;
     }
+
     let more = [
         ("--verify", verb == Verb::Backup || verb.switches_alias()),
         ("--backup-to saved", verb == Verb::Replace),
@@ -160,6 +161,7 @@ fn choose_flags(task: &mut Draw, random: &mut Rng) {
             flags.neutral.push(flag);
         }
     }
+
     if matches!(verb, Verb::Copy | Verb::CopyAndSwitch)
         && !flags.has("--catch-up")
         && one_in(random, 3)
@@ -170,6 +172,7 @@ fn choose_flags(task: &mut Draw, random: &mut Rng) {
             .extend(verb.switches_alias().then_some("--drain 1ms"));
     }
     task.schema.has_alias |= verb.switches_alias() && random.bool();
+
     if verb == Verb::Backup {
         flags
             .neutral
@@ -229,6 +232,7 @@ fn events(task: &Draw) -> Vec<Event> {
     let mut add = |times: usize, event| all.extend(std::iter::repeat_n(event, times));
     let target = if verb.renames() { "DocNext" } else { "Doc" };
     let tenants = usize::from(task.schema.has_tenants);
+
     let mut ends = Vec::from_iter((verb != Verb::Drill).then_some(target));
     ends.extend(verb.is_copy().then_some("Doc"));
     for name in ends {
@@ -249,6 +253,7 @@ fn events(task: &Draw) -> Vec<Event> {
         }
         add(1, Event::OtherClear(name));
     }
+
     // Archives change more often where a deletion or a mark rests on them.
     let folders = [
         ("backups", usize::from(verb.is_restore())),
@@ -268,11 +273,13 @@ fn events(task: &Draw) -> Vec<Event> {
         add(times.div_ceil(2), Event::Archive(folder, Harm::Remove));
         add(times.div_ceil(3), Event::OtherBackup(folder));
     }
+
     if verb.switches_alias() || task.schema.has_alias {
         for collection in [Some(target), Some("User"), None] {
             add(1, Event::Alias(collection));
         }
     }
+
     add(2 * usize::from(verb == Verb::Drill), Event::DeleteScratch);
     add(2, Event::Restart);
     add(1, Event::PruneJobs);

@@ -154,12 +154,14 @@ fn steps(
         is_active: true,
         objects: [(new_rank, new_object.clone())].into(),
     };
+
     if edit == Edit::RecreateCollection {
         let model = scene::at_backup(draw).collections.remove("Doc").unwrap();
         let mut other = model.renamed(|it| if it == "Doc" { name } else { it }.to_owned());
         other.tenants = [(other.tenants.keys().next().unwrap().clone(), new_tenant)].into();
         return vec![None, Some(other)];
     }
+
     let Some(mut next) = now.filter(|it| !it.tenants.is_empty() || edit == Edit::DeleteCollection)
     else {
         return Vec::new();
@@ -175,6 +177,7 @@ fn steps(
     let rank = random.choice(Vec::from_iter(
         tenant.objects.keys().copied().filter(|it| *it > 0),
     ));
+
     match edit {
         Edit::Insert => _ = tenant.objects.insert(new_rank, new_object),
         Edit::Update => {

@@ -157,6 +157,7 @@ impl History<'_> {
         let lists_target =
             |it: &Request| it.begins_listing() && it.concerns("DocNext", place.tenant);
         let is_inactive = |model: &Model| place.tenant(model).is_some_and(|it| !it.is_active);
+
         let verb = self.task.verb;
         let flags = &self.task.flags;
         let decision = self
@@ -173,6 +174,7 @@ impl History<'_> {
             && is_inactive(&self.changed.server);
         let is_late = self.is_after_last_check(place, decision, begins_check);
         let was_checked = self.may_have_begun(begins_check);
+
         let excuses = [
             (Excuse::HandedOver, self.is_handed_over()),
             (
@@ -223,6 +225,7 @@ impl History<'_> {
                     && self.event == Some(Event::Application("Doc", Edit::DeleteTenant)),
             ),
         ];
+
         excuses
             .into_iter()
             .any(|(excuse, applies)| excuse.grant_if(applies))

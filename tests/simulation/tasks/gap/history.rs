@@ -160,6 +160,7 @@ impl History<'_> {
             };
             let old = tenants(stop);
             let new = tenants(changed);
+
             for (tenant, it) in &new {
                 if old
                     .get(tenant)
@@ -172,6 +173,7 @@ impl History<'_> {
                         .is_active = it.is_active;
                 }
             }
+
             for place in Place::all(name, &[stop, changed])
                 .into_iter()
                 .filter(|it| self.is_touched(*it))
@@ -186,6 +188,7 @@ impl History<'_> {
                     None => objects.remove(&place.rank),
                 };
             }
+
             collection
                 .tenants
                 .retain(|it, _| it.is_empty() || new.contains_key(it) || !old.contains_key(it));

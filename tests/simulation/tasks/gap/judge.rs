@@ -101,6 +101,7 @@ impl Judge<'_> {
         let has_lost_copy = history
             .harmed_archive()
             .is_some_and(|it| it.folder == "saved");
+
         let mut without_consent = BTreeSet::new();
         let mut without_copy = BTreeSet::new();
         for name in BTreeSet::from_iter(start.collections.keys().chain(changed.collections.keys()))
@@ -144,6 +145,7 @@ impl Judge<'_> {
                 }
             }
         }
+
         require_none("destroyed without consent", without_consent)?;
         require_none("destroyed without a safety copy", without_copy)
     }
@@ -224,6 +226,7 @@ impl Judge<'_> {
         {
             return Ok(());
         }
+
         let has_other_job = matches!(history.event, Some(Event::OtherBackup(_)));
         let is_of_job = |it: &&Archive| {
             let is_of_gap =
@@ -242,6 +245,7 @@ impl Judge<'_> {
                 "a damaged archive passes --verify",
             );
         }
+
         let [old, new] = [&history.start.server, &self.early].map(|model| Model {
             collections: [("Doc".to_owned(), expected::selected(task, model, "Doc"))].into(),
             alias: None,
@@ -259,6 +263,7 @@ impl Judge<'_> {
         let is_mixed = [&old, &new]
             .iter()
             .all(|model| places.iter().any(|it| differs(it, model)));
+
         require(
             !is_mixed || !history.is_replaced("Doc"),
             "the exit code is 0, but the archive has a part of a deleted collection",

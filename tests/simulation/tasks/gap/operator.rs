@@ -91,6 +91,7 @@ impl Setting<'_> {
             attempts: Vec::new(),
             damage: None,
         };
+
         let ending = operator.live(count).and_then(|history| {
             judge::judge(&history)?;
             operator.end_job_by_hand(&history)?;
@@ -98,6 +99,7 @@ impl Setting<'_> {
             Ok(result(&history))
         });
         let ending = operator.shell.check_clone().and(ending);
+
         if self.is_alone {
             for (at, it) in operator.watch.requests().iter().enumerate() {
                 operator.shell.transcript += &format!("{at:4} {:?}: {}\n", it.kind, it.title);
@@ -106,6 +108,7 @@ impl Setting<'_> {
                 println!("{}", operator.shell.explain(title));
             }
         }
+
         let clone = if self.task.has_clone {
             " beside a clone"
         } else {
@@ -128,6 +131,7 @@ impl<'a> Operator<'a> {
         let first = Moment::new(&self.shell, before, None);
         self.shell.transcript.clear();
         self.watch.begin(&self.shell.server.prefix);
+
         let watch = self.watch.clone();
         let process = self.shell.process(&self.command);
         let mut change = None;
@@ -140,6 +144,7 @@ impl<'a> Operator<'a> {
         let is_held = change.is_some();
         let first_attempt = watch.requests().len();
         self.attempts = vec![self.shell.record(&self.command, ended)];
+
         if signals::is_signal(self.gap.stop) && count < first_attempt {
             let requests = watch.requests();
             let (before, after) = requests.split_at(count + 1);
@@ -149,11 +154,13 @@ impl<'a> Operator<'a> {
         let complete = self.attempts[0].stderr.split("are complete: ").nth(1);
         let complete = complete.and_then(|it| it.split(['\n', ';']).next());
         let is_called_complete = !is_held && complete.is_some_and(|it| it.contains("Doc"));
+
         if self.gap.stop != Stop::Hold && matches!(self.attempts[0].code, None | Some(4)) {
             change = Some(self.change(&first));
             self.attempts = vec![self.shell.run(&self.resume_command())];
         }
         let is_cancelled = self.follow_hints();
+
         let end = Moment::new(&self.shell, self.shell.server.read(), self.damage.as_ref());
         let event = change.is_some().then_some(self.gap.event);
         let change = change.unwrap_or_else(|| Change {

@@ -161,6 +161,7 @@ impl Request {
                     .map(|(_, rest)| place(rest, "tenant=")),
             ),
         };
+
         let is_read = matches!(method, "GET" | "HEAD");
         let has = |part: &str| path.contains(part);
         let kind = match query {
@@ -187,6 +188,7 @@ impl Request {
             None if method == "DELETE" => Kind::Drop,
             None => Kind::Other,
         };
+
         Request {
             title: format!("{method} {}", query.unwrap_or(path)).replace(prefix, ""),
             text: format!("{path} {body}"),

@@ -208,6 +208,7 @@ impl Route {
             transport,
             ..server.connection.clone()
         };
+
         let outcome = match way {
             Way::Archive(format, codec, _) => {
                 let out = folder.path().join("out");
@@ -240,6 +241,7 @@ impl Route {
                 Box::pin(copy_group(&session, &requests)).await
             }
         };
+
         match outcome {
             Err(error) if self.may_refuse(kind, &error) => {
                 if self.to.has(class).await {

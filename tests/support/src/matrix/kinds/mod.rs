@@ -121,6 +121,7 @@ pub fn all() -> Vec<Kind> {
         json!({"u": id(0), "us": [id(u128::MAX), "FFFFFFFF-FFFF-FFFF-FFFF-FFFFFFFFFFFF"]}),
         json!({"u": "8A3B0B4E-0B5F-4A43-9D5F-7D5F6F3A1B2C"}),
     ];
+
     let mut all = vec![
         kind("an empty collection", plain(), []),
         kind("one object", plain(), legacy(1)),
@@ -137,6 +138,7 @@ pub fn all() -> Vec<Kind> {
             objects((0..30).map(|n| json!({"views": n})).collect()),
         ),
     ];
+
     all.extend(settings::named());
     all.extend([
         values::every_type(),
@@ -171,6 +173,7 @@ pub fn all() -> Vec<Kind> {
         settings::indexes(),
         settings::time_to_live(),
     ]);
+
     all.push(kind("three shards, ids at random", sharded, spread(900)));
     all.push(kind(
         "ids by time",

@@ -62,6 +62,7 @@ pub(super) fn numbers() -> Kind {
         0.1,
         9007199254740993.0,
     ];
+
     let mut values: Vec<Value> = ints
         .iter()
         .map(|int| json!({"i": int, "is": [int, 0]}))
@@ -71,6 +72,7 @@ pub(super) fn numbers() -> Kind {
             .iter()
             .map(|float| json!({"n": float, "ns": [float, 1]})),
     );
+
     kind(
         "numbers at their limits",
         class(properties),
