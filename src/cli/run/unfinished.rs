@@ -273,6 +273,7 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
                 .data_of("job", String::new, jobs::job_as_json(listed))?;
         }
     }
+
     let runs = RunState::between_jobs(&jobs, &all, kind)?;
     for it in &runs {
         let id = &it.id;

@@ -329,6 +329,7 @@ impl Operation for CopyOperation<'_> {
             Some(_) => unfinished_job::advise_restart_for_other_flags(error),
             None => error,
         })?;
+
         for (member, planned) in (0..).zip(&mut group) {
             let recorded =
                 continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
@@ -347,6 +348,7 @@ impl Operation for CopyOperation<'_> {
                 Box::pin(planned.check_objects_fit_schema(self.session)).await?;
             }
         }
+
         if continued.is_none() {
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
             Box::pin(receiver::plan_all_tenant_activations(self.session, targets)).await?;

@@ -76,6 +76,7 @@ impl Listing {
                 ));
             }
         }
+
         foreign.truncate(MOST_EXAMINED);
         foreign.retain(|it| self.looks_like_backup(storage, it));
         if let Some(last) = foreign.last() {
@@ -85,6 +86,7 @@ impl Listing {
                 PrintedCommand::of(Verb::Restore, printed::absolute(&storage.path(last)))
             ));
         }
+
         // Beside archives, a subfolder usually has another purpose.
         if self.archives.is_empty()
             && let Some(folder) = self.last_subfolder_with_archives(storage)

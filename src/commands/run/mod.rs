@@ -356,6 +356,7 @@ impl Caller {
                 Ok(TurnEnd::Done(outcome)) => Ok(outcome),
                 Err(error) => Err(error),
             };
+
             let is_exhausted = outcome
                 .as_ref()
                 .is_err_and(|error| error.kind() == Kind::Exhausted);

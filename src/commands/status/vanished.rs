@@ -154,6 +154,7 @@ impl StatusContext<'_> {
             join_first_few_names(&collections)
         );
 
+
         let is_plain = is_in_last && reported.is_empty() && self.is_server_as_archived();
         let mut flags = TenantRestore::flags_for_merging_restore();
         flags.retain(|it| !is_plain || *it != Flag::ForceSchema);
@@ -182,6 +183,7 @@ impl StatusContext<'_> {
             message += &format!(": {}", join_first_few_names(&names));
             format!("only if that was not intended, bring {which} back with {commands}")
         };
+
         let explanation = (!is_plain).then(|| {
             if names.is_empty() {
                 self.explain_forced_schema(vanished.iter().map(|it| it.place))

@@ -283,6 +283,7 @@ async fn handle(
     let mut info = shared.arrived(parts.method.as_str(), &path);
     let weight = weight::of_rest(&info.method, &path, &body);
     let request = read(&info.method, &parts.uri, &parts.headers, body);
+
     let plan = shared.meet(&info).await;
     let exchange = Exchange::new(plan.short_page);
     let reply = if !plan.takes_effect {
@@ -298,6 +299,7 @@ async fn handle(
         Some(instead) => Reply::from(instead),
         None => reply,
     };
+
     shared
         .service
         .faults
@@ -309,6 +311,7 @@ async fn handle(
     if !plan.cancels() {
         exchange.finish(&shared.service.store);
     }
+
     let mut response = plan.delivery.deliver(reply, &cutter);
     let time = shared.service.store.read().now();
     response.headers_mut().extend(date(time));

@@ -56,6 +56,7 @@ impl TargetPlan {
                 describe_unsupported_settings(fitted),
             );
         }
+
         if let Some(found) = self.schema_to_merge_into()
             && let Ok(missing) = MissingProperties::between_schemas(&fitted.definition, found)
             && !missing.is_empty()

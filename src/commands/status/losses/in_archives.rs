@@ -238,6 +238,7 @@ impl StatusContext<'_> {
         let Some(storage) = self.overview.map(|it| &*it.stock.storage) else {
             return Vec::new();
         };
+
         let mut findings = Vec::new();
         let mut reported = BTreeSet::new();
         for chosen in self.collections_to_check_for_restore() {
@@ -263,6 +264,7 @@ impl StatusContext<'_> {
                 // The collections are back or are being restored, which the next backup will record.
                 continue;
             }
+
             let restore = self.commands_to_restore_missing(&gone);
             let accept = accept_loss_command(storage, [self.catalog_entry_at(last)]);
             let message = format!(

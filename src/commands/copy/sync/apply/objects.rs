@@ -235,6 +235,7 @@ impl StandbyUpdater<'_> {
         let found = standby
             .read_hashes_refusing_foreign_changes(comparison, keys)
             .await?;
+
         let record = &standby.record;
         record.record_intents(
             keys.iter()
@@ -247,6 +248,7 @@ impl StandbyUpdater<'_> {
             .await?;
         self.done.lock().deleted +=
             deleted.iter().filter(|key| found.contains_key(key)).count() as u64;
+
         record
             .source
             .set_version_of_keys(&deleted, Version::Deleted)?;
@@ -258,6 +260,7 @@ impl StandbyUpdater<'_> {
                 .map(|key| (key, Version::Deleted))
                 .collect(),
         )?;
+
         // An object that was not deleted is back in the source, or the standby cannot delete it.
         if !kept.is_empty() {
             let stuck = self
