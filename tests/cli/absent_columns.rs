@@ -8,7 +8,7 @@ use elysiactl::sandbox::{Activity, Settings, Store};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 const POPPY: &str = "00000000-0000-4000-8000-000000000001";
 const FLAX: &str = "00000000-0000-4000-8000-000000000002";
@@ -27,7 +27,7 @@ fn world_with(schema: &Value, object: &Value) -> World {
     let world = World::over(Settings::default(), Store::new());
     let document = json!({"schema": schema, "objects": [object]});
     fs::write(world.at("seeds.json"), document.to_string()).unwrap();
-    world.run("col restore seeds.json").with(0);
+    world.run("col restore seeds.json").succeeds();
     world
 }
 
@@ -94,7 +94,10 @@ fn merge_row(world: &World, file: &str, row: &[(&str, &str)], flags: &str) -> En
 #[test]
 #[ignore = "thorough"]
 fn no_merge_erases_an_absent_column_without_consent() {
-    for (activity, code_of_overwrite) in [(Activity::Hot, 14), (Activity::Cold, 3)] {
+    for (activity, code_of_overwrite) in [
+        (Activity::Hot, Exit::Incompatible),
+        (Activity::Cold, Exit::Incomplete),
+    ] {
         for file in ["a.csv", "a.jsonl", "a.parquet", "-"] {
             for absent in ["name", "vector"] {
                 let world = seeds_in_tenant(activity);
@@ -110,18 +113,18 @@ fn no_merge_erases_an_absent_column_without_consent() {
                 row.retain(|(name, _)| *name != absent);
                 for (policy, code) in [
                     ("overwrite", code_of_overwrite),
-                    ("newer", 3),
-                    ("skip", 0),
-                    ("fail", 7),
+                    ("newer", Exit::Incomplete),
+                    ("skip", Exit::Done),
+                    ("fail", Exit::TargetRefused),
                 ] {
                     let case = format!("{activity:?}, {file} without {absent}, {policy}");
                     let ended = merge_row(&world, file, &row, &format!("--on-conflict {policy}"));
                     assert_eq!(world.store().dump("Seed"), before, "{case}");
                     assert_eq!(world.store().tenants("Seed")["north"], activity, "{case}");
                     assert_eq!(world.unfinished(), None, "{case}");
-                    ended.with(code);
+                    ended.exits(code);
                 }
-                merge_row(&world, file, &row, "--force-schema").with(0);
+                merge_row(&world, file, &row, "--force-schema").succeeds();
                 let (properties, has_vector) = stored(&world);
                 assert_eq!(properties["shelf"], "cellar");
                 assert_eq!(properties["name"].is_null(), absent == "name");
@@ -144,7 +147,8 @@ fn a_table_with_fewer_columns_is_refused_before_any_write() {
     let world = seeds();
     let before = world.store().dump("Seed");
     for flags in ["--dry-run", "-q"] {
-        let ended = merge(&world, "a.csv", "id,shelf\n#,top\n@,cellar", flags).with(14);
+        let ended =
+            merge(&world, "a.csv", "id,shelf\n#,top\n@,cellar", flags).exits(Exit::Incompatible);
         ended.assert_says("would lose their vectors and values of `name`, for which");
         ended.assert_says("--on-conflict skip");
         assert_offers_parquet_before_loss(&ended, "vectors and values of `name`");
@@ -191,11 +195,12 @@ fn other_faults_come_first_and_their_hints_name_what_force_erases() {
             "vectors",
         ),
     ] {
-        let ended = merge(&world, "a.csv", text, flags).with(14);
+        let ended = merge(&world, "a.csv", text, flags).exits(Exit::Incompatible);
         assert_offers_parquet_before_loss(ended.assert_says(says), lost);
     }
 
-    let ended = merge(&world, "a.csv", "id,price\n@,3", "--on-conflict skip").with(14);
+    let ended =
+        merge(&world, "a.csv", "id,price\n@,3", "--on-conflict skip").exits(Exit::Incompatible);
     assert!(!ended.has("lose"), "{ended:#?}");
     assert_eq!(world.store().dump("Seed"), before);
 }
@@ -246,7 +251,7 @@ fn a_file_erases_only_what_it_names_or_the_user_allows() {
         ("a.jsonl", uneven, "", &nameless, false),
     ] {
         let world = seeds();
-        merge(&world, file, text, flags).with(0);
+        merge(&world, file, text, flags).succeeds();
         assert_eq!(stored(&world), (properties.clone(), has_vector), "{text}");
     }
 }
@@ -256,8 +261,8 @@ fn a_file_erases_only_what_it_names_or_the_user_allows() {
 fn an_object_without_a_vector_loses_none() {
     let object = json!({"id": POPPY, "properties": {"shelf": "top"}});
     let world = world_with(&schema(&["name", "shelf"]), &object);
-    merge(&world, "a.csv", "id,shelf\n@,low", "").with(0);
-    merge(&world.over_rest(), "a.csv", "id,shelf\n@,high", "").with(0);
+    merge(&world, "a.csv", "id,shelf\n@,low", "").succeeds();
+    merge(&world.over_rest(), "a.csv", "id,shelf\n@,high", "").succeeds();
 }
 
 #[test]
@@ -270,11 +275,11 @@ fn each_named_vector_is_a_column() {
     let only_a = object(json!({"a": [5, 6]})).to_string();
     for (file, text) in [("a.csv", "id,a\n@,[5 6]"), ("a.jsonl", only_a.as_str())] {
         merge(&world, file, text, "")
-            .with(14)
+            .exits(Exit::Incompatible)
             .assert_says("lose their vectors `b`,");
     }
     let null_b = object(json!({"a": [5, 6], "b": null})).to_string();
-    merge(&world, "a.jsonl", &null_b, "").with(0);
+    merge(&world, "a.jsonl", &null_b, "").succeeds();
     assert_eq!(world.store().dump("Seed")[0].vectors.len(), 1);
 }
 
@@ -289,14 +294,14 @@ fn references_are_a_column_unless_they_are_skipped() {
     let before = world.store().dump("Seed");
     let table = format!("id,shelf,lastUpdateTimeUnix\n@,low,{LATER}");
     merge(&world, "a.csv", &table, "")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("lose their values of `parent`");
-    merge(&world, "a.csv", &table, "--on-conflict newer").with(3);
-    merge(&world, "b.csv", "id,shelf\n@,top", "").with(0);
+    merge(&world, "a.csv", &table, "--on-conflict newer").exits(Exit::Incomplete);
+    merge(&world, "b.csv", "id,shelf\n@,top", "").succeeds();
     assert_eq!(world.store().dump("Seed"), before);
     world
         .run("col restore a.csv --name Seed --merge --force --skip-references")
-        .with(0);
+        .succeeds();
     assert_eq!(stored(&world), (json!({"shelf": "low"}), false));
 }
 
@@ -305,8 +310,8 @@ fn references_are_a_column_unless_they_are_skipped() {
 fn a_tenant_that_is_not_selected_refuses_nothing() {
     let world = seeds_in_tenant(Activity::Hot);
     let table = "id,tenant,shelf\n@,north,low\n@,south,low";
-    merge(&world, "a.csv", table, "--tenant north").with(14);
-    merge(&world, "a.csv", table, "--tenant south").with(0);
+    merge(&world, "a.csv", table, "--tenant north").exits(Exit::Incompatible);
+    merge(&world, "a.csv", table, "--tenant south").succeeds();
     assert_eq!(stored(&world), (poppy()["properties"].clone(), true));
 }
 
@@ -316,7 +321,7 @@ fn selected_properties_erase_no_vector_in_an_inactive_tenant() {
     let world = seeds_in_tenant(Activity::Cold);
     let before = world.store().dump("Seed");
     let table = "id,tenant,name,shelf\n@,north,poppy,low";
-    let ended = merge(&world, "a.csv", table, "--property name,shelf").with(3);
+    let ended = merge(&world, "a.csv", table, "--property name,shelf").exits(Exit::Incomplete);
     ended.assert_has_words("it is kept");
     assert!(!ended.has("lose their vectors"), "{ended:#?}");
     assert_eq!(world.store().dump("Seed"), before);
@@ -348,13 +353,13 @@ fn a_copy_of_selected_properties_erases_no_vector_in_an_inactive_tenant() {
     )
     .unwrap();
     fs::write(world.at("b.json"), document("Bag", "new", &["colour"])).unwrap();
-    world.run("col restore a.json b.json").with(0);
+    world.run("col restore a.json b.json").succeeds();
     let before = world.store().dump("Seed");
     let copy = "col copy Bag Seed --merge --force --property name";
-    world.run(copy).with(14);
+    world.run(copy).exits(Exit::Incompatible);
 
     world.store().set_activity("Seed", "north", Activity::Cold);
-    let ended = world.run(copy).with(3);
+    let ended = world.run(copy).exits(Exit::Incomplete);
     ended.assert_has_words("it is kept");
     assert!(!ended.has("lose their vectors"), "{ended:#?}");
     let after = world.store().dump("Seed");
@@ -377,7 +382,7 @@ fn a_resumed_merge_keeps_the_absent_columns() {
         } else {
             words
         };
-        world.run(&resume).with(3);
+        world.run(&resume).exits(Exit::Incomplete);
         assert_eq!(stored(&world), (poppy()["properties"].clone(), true));
     }
 }
@@ -388,7 +393,7 @@ fn the_edited_table_of_a_parquet_archive_changes_one_column() {
     let world = seeds();
     let archive = world
         .run("col backup Seed -o b --format parquet")
-        .with(0)
+        .succeeds()
         .path();
     let parts = world.path().join(archive).join("objects.parquet");
     let part = fs::read_dir(parts).unwrap().next().unwrap().unwrap().path();
@@ -400,7 +405,9 @@ fn the_edited_table_of_a_parquet_archive_changes_one_column() {
         &world,
         &RecordBatch::try_new(table.schema(), columns).unwrap(),
     );
-    let ended = world.run(&format!("col restore a.parquet {MERGE}")).with(0);
+    let ended = world
+        .run(&format!("col restore a.parquet {MERGE}"))
+        .succeeds();
     assert!(!ended.has("has no column"), "{ended:#?}");
     assert_eq!(
         stored(&world),
@@ -420,22 +427,22 @@ fn an_empty_column_for_the_unnamed_vector_removes_no_named_one() {
         let world = world_with(&schema, &object);
         let before = world.store().dump("Seed");
         let row = json!({"id": "@", "properties": {"shelf": "low"}, "vector": null});
-        merge(&world, "a.jsonl", &row.to_string(), "").with(14);
+        merge(&world, "a.jsonl", &row.to_string(), "").exits(Exit::Incompatible);
         assert_eq!(world.store().dump("Seed"), before);
-        merge(&world, "a.csv", "id,shelf,vector\n@,low,\"[3,4]\"", "").with(0);
+        merge(&world, "a.csv", "id,shelf,vector\n@,low,\"[3,4]\"", "").succeeds();
     }
 }
 
 #[test]
 #[ignore = "thorough"]
 fn the_check_of_new_rows_reads_ranges_where_the_merge_does() {
-    let world = World::with(2_000).over_rest();
+    let world = World::with_objects(2_000).over_rest();
     let id = |number: u32| uuid::Uuid::new_v5(&uuid::Uuid::NAMESPACE_DNS, &number.to_le_bytes());
     let rows = String::from_iter((0..500).map(|number| format!("{},new\n", id(number))));
     fs::write(world.at("a.csv"), format!("id,title\n{rows}")).unwrap();
     world
         .run("col restore a.csv --name Article --merge --force")
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Article"), 2_500);
     let requests = world.sandbox.requests().len();
     assert!(requests < 100, "{requests}");
@@ -447,18 +454,18 @@ fn one_hint_supplies_both_the_ids_and_the_vectors() {
     let table = ",name,shelf,embeddings\n0,dill,top,\"[0.5, 1]\"";
     let flags = "--vector-column embeddings --derive-ids";
     merge(&world, "a.csv", table, "")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says(flags);
-    merge(&world, "a.csv", table, flags).with(0);
+    merge(&world, "a.csv", table, flags).succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_finished_merge_is_not_repeated_because_of_absent_columns() {
     let world = seeds();
-    merge(&world, "a.csv", "id,shelf\n@,top", "--resume").with(0);
+    merge(&world, "a.csv", "id,shelf\n@,top", "--resume").succeeds();
     let jobs = world.jobs().len();
-    merge(&world, "a.csv", "id,shelf\n@,top", "--resume").with(0);
+    merge(&world, "a.csv", "id,shelf\n@,top", "--resume").succeeds();
     assert_eq!(world.jobs().len(), jobs);
 }
 
@@ -469,7 +476,7 @@ fn a_kept_object_gets_no_advice_about_missing_references() {
     schema["properties"][2]["dataType"] = json!(["Seed"]);
     let world = world_with(&schema, &poppy());
     let table = format!("id,shelf,lastUpdateTimeUnix\n@,low,{LATER}");
-    let ended = merge(&world, "a.csv", &table, "--on-conflict newer").with(3);
+    let ended = merge(&world, "a.csv", &table, "--on-conflict newer").exits(Exit::Incomplete);
     ended.assert_says("it is kept, because it would lose");
     assert!(!ended.has("to add missing references"), "{ended:#?}");
 }

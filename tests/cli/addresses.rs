@@ -6,7 +6,7 @@ use std::process::Command;
 
 use elysiactl::sandbox::{Activity, Settings, sample_definition, sample_id};
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 
@@ -39,29 +39,29 @@ fn write_profile(world: &World, settings: &str) {
 
 #[test]
 fn without_a_grpc_address_a_job_uses_rest_and_names_the_flag() {
-    let world = World::with(30);
-    let saved = run(&world, "col backup Article -o b --verify").with(0);
+    let world = World::with_objects(30);
+    let saved = run(&world, "col backup Article -o b --verify").succeeds();
     assert_has(&saved.stderr, &unknown(&world));
     assert_has(&saved.stderr, "pass it with --grpc-url");
     assert_eq!(world.jobs()[0].reached.as_ref().unwrap().grpc_url, None);
-    let quiet = run(&world, "col backup Article -o b --transport rest").with(0);
+    let quiet = run(&world, "col backup Article -o b --transport rest").succeeds();
     assert!(!quiet.stderr.contains("gRPC"), "{quiet:?}");
-    let refused = run(&world, "col backup Article -o c --transport grpc").with(2);
+    let refused = run(&world, "col backup Article -o c --transport grpc").exits(Exit::Usage);
     assert_has(&refused.stderr, &unknown(&world));
     assert!(world.archives("c").is_empty());
 }
 
 #[test]
 fn the_commands_that_check_a_setup_say_that_grpc_has_no_address() {
-    let world = World::with(3);
-    run(&world, "col backup Article -o b --verify").with(0);
+    let world = World::with_objects(3);
+    run(&world, "col backup Article -o b --verify").succeeds();
     for (words, code) in [
-        ("health", 2),
-        ("status --from b", 13),
-        ("config init -o b", 2),
+        ("health", Exit::Usage),
+        ("status --from b", Exit::Difference),
+        ("config init -o b", Exit::Usage),
     ] {
-        let refused = run(&world, &format!("{words} --transport grpc")).with(code);
-        let noted = run(&world, words).with(0);
+        let refused = run(&world, &format!("{words} --transport grpc")).exits(code);
+        let noted = run(&world, words).succeeds();
         for said in [refused, noted].map(|it| it.stdout + &it.stderr) {
             assert_has(&said, &unknown(&world));
             assert_has(&said, "pass it with --grpc-url");
@@ -73,7 +73,7 @@ fn the_commands_that_check_a_setup_say_that_grpc_has_no_address() {
 
 #[test]
 fn the_warning_names_the_setting_of_the_end_that_lacks_the_address() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let other = World::new(Settings::default());
     let url = other.sandbox.url();
     write_profile(&world, &format!("[profile.new]\nurl = '{url}'\n"));
@@ -88,7 +88,7 @@ fn the_warning_names_the_setting_of_the_end_that_lacks_the_address() {
             "as `grpc_url` in profile `new`",
         ),
     ] {
-        let said = world.run(&words).with(0).stderr;
+        let said = world.run(&words).succeeds().stderr;
         assert_has(&said, &unknown(&other));
         assert_has(&said, &format!("pass it {advice}"));
         assert!(!said.contains("--grpc-url"), "{said}");
@@ -109,8 +109,8 @@ fn record_guess(world: &World) -> String {
 
 /// An unfinished restore of `Article` into `Copy` with a guessed address, which was killed at this request.
 fn restore_with_guess(number: u64, request: (&str, &str)) -> (World, String, String) {
-    let world = World::with(60);
-    let archive = world.run("col backup Article -o b").with(0).path();
+    let world = World::with_objects(60);
+    let archive = world.run("col backup Article -o b").succeeds().path();
     let words = format!(
         "col restore {} --name Copy --batch-size 10 --workers 1",
         archive.display()
@@ -130,7 +130,7 @@ fn a_job_that_has_moved_objects_with_a_guessed_address_continues_only_once_that_
     let (world, id, words) = restore_with_guess(3, BATCH);
     let before = world.writes().len();
     for again in [format!("jobs resume {id}"), format!("{words} --resume")] {
-        let said = run(&world, &again).with(8).stderr;
+        let said = run(&world, &again).exits(Exit::Mismatch).stderr;
         assert_has(&said, "gRPC address with --grpc-url; otherwise");
         assert_has(&said, "--restart");
     }
@@ -138,14 +138,14 @@ fn a_job_that_has_moved_objects_with_a_guessed_address_continues_only_once_that_
     let confirmed = format!("jobs resume {id} --grpc-url {}", world.sandbox.grpc_url());
     let killed = world.kill_command(without_grpc(&world, &confirmed), 2, BATCH, Moment::Before);
     assert_has(&killed.stderr, "if another server was there");
-    run(&world, &format!("jobs resume {id}")).with(0);
+    run(&world, &format!("jobs resume {id}")).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn a_job_with_a_guessed_address_starts_over_without_it() {
     let (world, id, _) = restore_with_guess(3, BATCH);
-    let restarted = run(&world, &format!("jobs resume {id} --restart --force")).with(0);
+    let restarted = run(&world, &format!("jobs resume {id} --restart --force")).succeeds();
     assert_has(&restarted.stderr, &unknown(&world));
     world.assert_equal("Article", "Copy");
 }
@@ -153,36 +153,42 @@ fn a_job_with_a_guessed_address_starts_over_without_it() {
 #[test]
 fn a_job_that_has_moved_nothing_continues_without_its_guessed_address() {
     let (world, id, _) = restore_with_guess(1, BATCH);
-    let resumed = run(&world, &format!("jobs resume {id}")).with(0);
+    let resumed = run(&world, &format!("jobs resume {id}")).succeeds();
     assert_has(&resumed.stderr, &unknown(&world));
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn a_copy_with_a_guessed_target_names_a_command_that_takes_the_address() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let other = World::new(Settings::default());
     let url = other.sandbox.url();
     let words = format!("col copy Article --to {url} --batch-size 10 --workers 1");
     other.kill_command(world.command(&words), 3, BATCH, Moment::Before);
     let id = record_guess(&world);
-    let said = world.run(&format!("jobs resume {id}")).with(8).stderr;
+    let said = world
+        .run(&format!("jobs resume {id}"))
+        .exits(Exit::Mismatch)
+        .stderr;
     assert_has(
         &said,
         "as --target-grpc-url when you run `elysiactl col copy` again with --resume",
     );
-    let said = world.run(&format!("{words} --resume")).with(8).stderr;
+    let said = world
+        .run(&format!("{words} --resume"))
+        .exits(Exit::Mismatch)
+        .stderr;
     assert_has(&said, "gRPC address with --target-grpc-url;");
     let grpc = other.sandbox.grpc_url();
     let confirmed = format!("{words} --resume --target-grpc-url {grpc}");
-    world.run(&confirmed).with(0);
+    world.run(&confirmed).succeeds();
     assert!(world.store().dump("Article") == other.store().dump("Article"));
 }
 
 /// Two servers with an empty `Cache`, and with an `Article` whose objects have the same ids and other contents.
 fn two_servers_with_an_empty_collection() -> (World, World) {
-    let first = World::with(20);
-    let second = World::with(20);
+    let first = World::with_objects(20);
+    let second = World::with_objects(20);
     second.store().fill("Article", 20, 0, 1);
     for world in [&first, &second] {
         world.store().create(&sample_definition("Cache")).unwrap();
@@ -197,7 +203,7 @@ fn an_empty_collection_does_not_confirm_grpc_for_the_reading_of_another() {
     let wrong = first.sandbox.grpc_url();
     let words = format!("col copy Cache Article --to : --name-suffix Copy --grpc-url {wrong}");
     assert_has(
-        &second.run(&words).with(0).stderr,
+        &second.run(&words).succeeds().stderr,
         "belongs to another server",
     );
     second.assert_equal("Article", "ArticleCopy");
@@ -211,9 +217,11 @@ fn an_empty_collection_does_not_confirm_grpc_for_the_comparisons_of_a_merge() {
     let before = first.store().dump("Article");
     let words =
         format!("col copy Cache Article --to {url} --target-grpc-url {wrong} --merge --force");
-    let refused = first.run(&format!("{words} --transport grpc")).with(7);
+    let refused = first
+        .run(&format!("{words} --transport grpc"))
+        .exits(Exit::TargetRefused);
     assert_has(&refused.stderr, "this server with --target-grpc-url");
-    first.run(&format!("{words} --resume")).with(0);
+    first.run(&format!("{words} --resume")).succeeds();
     assert!(second.store().dump("Article") == before);
     assert!(first.store().dump("Article") == before);
 }
@@ -241,14 +249,14 @@ fn a_collection_confirms_grpc_at_its_first_objects_and_not_by_an_empty_tenant() 
     let words = "col backup Article --activate-tenants --batch-size 10 --workers 1";
     let wrong = first.sandbox.grpc_url();
     let misled = second.run(&format!("{words} -o misled --grpc-url {wrong}"));
-    let archive = std::fs::read_to_string(second.path().join(misled.with(0).path())).unwrap();
+    let archive = std::fs::read_to_string(second.path().join(misled.succeeds().path())).unwrap();
     let saved = |seed| {
         let ids = (0..60).map(|at| sample_id("Article", seed, at).to_string());
         ids.filter(|id| archive.contains(id)).count()
     };
     assert_eq!((saved(1), saved(2)), (0, 60));
     // With the right address, the pages after the first one come over gRPC.
-    second.run(&format!("{words} -o right")).with(0);
+    second.run(&format!("{words} -o right")).succeeds();
     assert!(second.sandbox.count_calls("Search") >= 5);
 }
 
@@ -265,21 +273,21 @@ fn a_wrong_grpc_address_that_shows_only_after_the_first_page_is_reported() {
             "col backup Article --activate-tenants --batch-size 10 --workers 1 --grpc-url {}",
             other.sandbox.grpc_url()
         );
-        let warned = world.run(&format!("{words} -o warned")).with(0).stderr;
+        let warned = world.run(&format!("{words} -o warned")).succeeds().stderr;
         assert_has(&warned, reason);
         assert_eq!(warned.matches("using REST for").count(), 1, "{warned}");
         let refused = world.run(&format!("{words} -o refused --transport grpc"));
-        assert_has(&refused.with(6).stderr, reason);
+        assert_has(&refused.exits(Exit::SourceRefused).stderr, reason);
     }
 }
 
 #[test]
 fn a_collection_that_only_the_grpc_address_lacks_is_not_called_deleted() {
     let other = World::new(Settings::default());
-    let world = World::with(20);
+    let world = World::with_objects(20);
     let wrong = other.sandbox.grpc_url();
     let saved = world.run(&format!("col backup Article -o b --grpc-url {wrong}"));
-    let said = saved.with(0).stderr;
+    let said = saved.succeeds().stderr;
     assert_has(&said, "belongs to another server");
     assert_has(&said, "it has no collection `Article`; using REST");
     assert_eq!(said.matches("using REST for").count(), 1, "{said}");
@@ -288,8 +296,8 @@ fn a_collection_that_only_the_grpc_address_lacks_is_not_called_deleted() {
 
 #[test]
 fn a_file_that_names_another_server_keeps_a_command_from_the_default_one() {
-    let first = World::with(5);
-    let second = World::with(5);
+    let first = World::with_objects(5);
+    let second = World::with_objects(5);
     let url = second.sandbox.url();
     let grpc = second.sandbox.grpc_url();
     let profiles = format!(
@@ -311,20 +319,20 @@ fn a_file_that_names_another_server_keeps_a_command_from_the_default_one() {
     };
     let dify = format!("WEAVIATE_ENDPOINT={url}\nWEAVIATE_GRPC_ENDPOINT={grpc}\n");
     let flags = format!("--url {url} --grpc-url {grpc}");
-    let refused = with_file(&dify, "col clear Article --force").with(2);
+    let refused = with_file(&dify, "col clear Article --force").exits(Exit::Usage);
     assert_has(&refused.stderr, &flags);
     let refused = with_file(
         &elysia("True", "127.0.0.1", &second),
         "col backup --all -o b",
     );
-    assert_has(&refused.with(2).stderr, &format!("--url {url}"));
+    assert_has(&refused.exits(Exit::Usage).stderr, &format!("--url {url}"));
     assert!(first.sandbox.requests().is_empty() && second.sandbox.requests().is_empty());
 
-    with_file(&elysia("False", "127.0.0.1", &second), "col ls").with(0);
-    with_file(&elysia("True", "localhost", &first), "col ls").with(0);
-    let named = with_file(&dify, "col ls --profile named").with(0);
+    with_file(&elysia("False", "127.0.0.1", &second), "col ls").succeeds();
+    with_file(&elysia("True", "localhost", &first), "col ls").succeeds();
+    let named = with_file(&dify, "col ls --profile named").succeeds();
     assert!(!named.stderr.contains("warning"), "{named:?}");
-    with_file(&dify, &format!("col clear Article --force {flags}")).with(0);
+    with_file(&dify, &format!("col clear Article --force {flags}")).succeeds();
     assert_eq!(
         [&first, &second].map(|it| it.store().count("Article")),
         [5, 0]
@@ -333,8 +341,8 @@ fn a_file_that_names_another_server_keeps_a_command_from_the_default_one() {
 
 #[test]
 fn a_bare_resume_at_a_new_address_names_the_flags_that_continue_the_job_there() {
-    let world = World::with(30);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(30);
+    world.run("col backup Article").succeeds();
     world.run_killed(
         "col restore latest --name B --batch-size 10",
         2,
@@ -351,16 +359,16 @@ fn a_bare_resume_at_a_new_address_names_the_flags_that_continue_the_job_there() 
 
     let refused = world
         .run(&format!("col restore --resume {address}"))
-        .with(2);
+        .exits(Exit::Usage);
     refused.assert_says(&format!("jobs resume {job}"));
     refused.assert_says(
         "if that server now has this address, also pass --url, --grpc-url and --moved",
     );
-    let at_home = world.run("col restore --resume --merge").with(2);
+    let at_home = world.run("col restore --resume --merge").exits(Exit::Usage);
     assert!(!at_home.has("--moved"), "{at_home:#?}");
 
     world
         .run(&format!("jobs resume {job} {address} --moved"))
-        .with(0);
+        .succeeds();
     moved.assert_equal("Article", "B");
 }

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use support::program::words::{fails_at_last, named};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 /// A server with a collection, and an archive of it in each format.
 fn world() -> (World, Vec<PathBuf>) {
-    let world = World::with(120);
+    let world = World::with_objects(120);
     let flags = [
         "",
         "-z",
@@ -20,7 +20,7 @@ fn world() -> (World, Vec<PathBuf>) {
             .run(&format!(
                 "col backup Article -o out{at} --batch-size 30 {flags}"
             ))
-            .with(0)
+            .succeeds()
             .path()
     });
     let archives: Vec<PathBuf> = archives.map(|path| world.path().join(path)).collect();
@@ -106,7 +106,7 @@ fn a_folder_that_lacks_a_part_is_refused() {
         std::fs::write(&path, bytes).unwrap();
         world
             .run(&format!("col verify {}", folder.display()))
-            .with(0);
+            .succeeds();
     }
 }
 
@@ -125,7 +125,7 @@ fn walk(folder: &std::path::Path) -> Vec<PathBuf> {
 
 #[test]
 fn an_archive_of_a_newer_version_is_refused() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let path = world.at("future.json");
     let document = r#"{"metadata":{"version":"2.0","collection":"A","sealed":true},"schema":{"class":"A"},"objects":[]}"#;
     std::fs::write(&path, document).unwrap();
@@ -134,25 +134,29 @@ fn an_archive_of_a_newer_version_is_refused() {
 
 #[test]
 fn a_file_that_is_not_an_archive_and_a_missing_file_have_different_errors() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     std::fs::write(world.path().join("notes.txt"), "not an archive").unwrap();
     std::fs::create_dir(world.path().join("empty")).unwrap();
     for command in ["col verify", "col restore"] {
         let cases = [
             (
                 "notes.txt",
-                14,
+                Exit::Incompatible,
                 "error: `notes.txt`: this is not an archive\n  hint: an archive is a JSON \
                  document, plain or compressed, or a folder with a `manifest.json`; files of \
                  other programs may be JSON, `.csv` or Parquet\n",
             ),
             (
                 "empty",
-                14,
+                Exit::Incompatible,
                 "error: `empty`: the folder is not an archive: it has no `metadata.json`\n  \
                  hint: if it holds archives, name one of them, or restore from it with --from and --latest <NAME> or --all\n",
             ),
-            ("none.json", 10, "error: there is no archive `none.json`\n"),
+            (
+                "none.json",
+                Exit::NotFound,
+                "error: there is no archive `none.json`\n",
+            ),
         ];
         for (archive, code, expected) in cases {
             fails_at_last(&world, &format!("{command} {archive}"), code, expected);
@@ -163,7 +167,7 @@ fn a_file_that_is_not_an_archive_and_a_missing_file_have_different_errors() {
 
 #[test]
 fn a_document_of_another_program_is_restored_with_a_warning() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let document = r#"{
         "schema": {"class": "Note", "vectorizer": "none", "properties": [{"name": "text", "dataType": ["text"]}]},
         "objects": [
@@ -173,7 +177,7 @@ fn a_document_of_another_program_is_restored_with_a_warning() {
         "metadata": {"version": "1.0", "collection": "Note", "timestamp": "2026-02-01T10:30:00"}
     }"#;
     std::fs::write(world.path().join("note.json"), document).unwrap();
-    let ended = world.run("col restore note.json").with(0);
+    let ended = world.run("col restore note.json").succeeds();
     assert!(
         named(&world, &ended.stderr).contains("warning: "),
         "{ended:#?}"
@@ -183,15 +187,17 @@ fn a_document_of_another_program_is_restored_with_a_warning() {
 
 #[test]
 fn an_edited_document_is_refused_until_it_is_resealed() {
-    let world = World::with(20);
+    let world = World::with_objects(20);
     let archive = world
         .path()
-        .join(world.run("col backup Article -o out").with(0).path());
+        .join(world.run("col backup Article -o out").succeeds().path());
     let text = std::fs::read_to_string(&archive).unwrap();
     std::fs::write(&archive, text.replacen("\"views\":", "\"views\": ", 1)).unwrap();
     let path = archive.display();
     is_refused(&world, &path.to_string(), &[13], "edited");
-    let ended = world.run(&format!("col verify {path}")).with(13);
+    let ended = world
+        .run(&format!("col verify {path}"))
+        .exits(Exit::Difference);
     assert_eq!(
         named(&world, &ended.stderr),
         format!(
@@ -202,27 +208,27 @@ fn an_edited_document_is_refused_until_it_is_resealed() {
             named(&world, &path.to_string())
         )
     );
-    world.run(&format!("col verify {path} --reseal")).with(0);
+    world.run(&format!("col verify {path} --reseal")).succeeds();
     world
         .run(&format!("col restore {path} --name Copy"))
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn the_objects_of_a_resealed_archive_are_verified() {
-    let world = World::with(20);
+    let world = World::with_objects(20);
     let archive = world
         .path()
-        .join(world.run("col backup Article -o out").with(0).path());
+        .join(world.run("col backup Article -o out").succeeds().path());
     let text = std::fs::read_to_string(&archive).unwrap();
     std::fs::write(&archive, text.replacen("\"views\":", "\"sights\":", 1)).unwrap();
     let path = archive.display();
-    world.run(&format!("col verify {path} --reseal")).with(0);
+    world.run(&format!("col verify {path} --reseal")).succeeds();
     let writes = world.writes();
     let ended = world
         .run(&format!("col restore {path} --name Copy"))
-        .with(14);
+        .exits(Exit::Incompatible);
     assert!(ended.stderr.contains("`sights`"), "{ended:#?}");
     assert_eq!(world.writes(), writes);
 }
@@ -242,7 +248,9 @@ fn what_is_intact_of_a_damaged_archive_is_saved_and_restored_as_incomplete() {
         bytes[middle] ^= 1;
         std::fs::write(&file, bytes).unwrap();
         let words = format!("col verify {} --salvage saved{number}", archive.display());
-        let ended = world.run(&format!("{words} --json")).with(3);
+        let ended = world
+            .run(&format!("{words} --json"))
+            .exits(Exit::Incomplete);
         let found = &ended.json()[0];
         let [lost, unchecked] = ["missing_objects", "unchecked_objects"]
             .map(|name| found[name].as_u64().unwrap() as usize);
@@ -257,24 +265,24 @@ fn what_is_intact_of_a_damaged_archive_is_saved_and_restored_as_incomplete() {
         assert_eq!(world.store().count(&format!("Copy{number}")), 120 - lost);
     }
     // A copy of an intact archive, which may lie in the same folder.
-    let made = world.run("col backup Article -o again").with(0).path();
+    let made = world.run("col backup Article -o again").succeeds().path();
     world
         .run(&format!("col verify {} --salvage again", made.display()))
-        .with(0);
+        .succeeds();
     assert_eq!(world.archives("again").len(), 2);
 }
 
 #[test]
 fn a_resumed_backup_deletes_old_archives_as_its_first_run_was_told() {
-    let world = World::with(60).over_rest();
+    let world = World::with_objects(60).over_rest();
     let backup = "col backup Article -o out --verify --batch-size 20";
-    world.run(backup).with(0);
+    world.run(backup).succeeds();
     let page = ("GET", "/v1/objects");
     world.run_killed(&format!("{backup} --keep-last 1"), 2, page, Moment::After);
     let job = world.unfinished().unwrap();
-    let shown = world.run(&format!("jobs show {job} --json")).with(0);
+    let shown = world.run(&format!("jobs show {job} --json")).succeeds();
     assert_eq!(shown.json()[0]["keep_last"], 1);
-    let resumed = world.run(&format!("jobs resume {job}")).with(0);
+    let resumed = world.run(&format!("jobs resume {job}")).succeeds();
     assert!(
         resumed.stderr.contains("1 archive deleted, 1 kept"),
         "{resumed:#?}"
@@ -284,12 +292,12 @@ fn a_resumed_backup_deletes_old_archives_as_its_first_run_was_told() {
 
 #[test]
 fn tags_and_notes_are_listed_and_select_archives() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world
         .run("col backup Article --tag weekly --note before-upgrade")
-        .with(0);
-    world.run("col backup Article").with(0);
-    let listed = world.run("backups ls --note upgrade").with(0).stdout;
+        .succeeds();
+    world.run("col backup Article").succeeds();
+    let listed = world.run("backups ls --note upgrade").succeeds().stdout;
     assert_eq!(listed.matches("Article").count(), 1, "{listed}");
     assert!(listed.contains("weekly  before-upgrade"), "{listed}");
 }

@@ -9,10 +9,10 @@ fn document(world: &World, path: &std::path::Path) -> serde_json::Value {
 
 #[test]
 fn schema_only_backup_has_the_definition_and_no_objects() {
-    let world = World::with(25);
+    let world = World::with_objects(25);
     let path = world
         .run("col backup Article -o out --schema-only")
-        .with(0)
+        .succeeds()
         .path();
     let name = path.file_name().unwrap().to_str().unwrap();
     assert!(
@@ -35,7 +35,7 @@ fn schema_only_backup_has_the_definition_and_no_objects() {
     );
     world
         .run(&format!("col restore {} --name Empty", path.display()))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Empty"), 0);
     let mut made = world.store().definition("Empty").unwrap();
     made["class"] = "Article".into();
@@ -52,14 +52,14 @@ fn small_and_large_data_are_backed_up_and_restored_completely() {
         (10_500, "--format jsonl"),
         (5_000, "-z"),
     ] {
-        let world = World::with(objects);
+        let world = World::with_objects(objects);
         let ended = world
             .run(&format!("col backup Article -o out {flags} --verify"))
-            .with(0);
+            .succeeds();
         let path = ended.path();
         world
             .run(&format!("col restore {} --name Copy", path.display()))
-            .with(0);
+            .succeeds();
         world.assert_equal("Article", "Copy");
         assert_eq!(world.store().count("Copy"), objects);
     }
@@ -67,8 +67,8 @@ fn small_and_large_data_are_backed_up_and_restored_completely() {
 
 #[test]
 fn progress_is_printed_as_plain_lines_in_a_pipe() {
-    let world = World::with(25);
-    let ended = world.run("col backup Article -o out -v").with(0);
+    let world = World::with_objects(25);
+    let ended = world.run("col backup Article -o out -v").succeeds();
     let lines: Vec<&str> = ended.stderr.lines().collect();
     assert!(
         lines
@@ -85,33 +85,33 @@ fn progress_is_printed_as_plain_lines_in_a_pipe() {
 
 #[test]
 fn a_restore_under_another_name_leaves_the_original_alone() {
-    let world = World::with(25);
-    let path = world.run("col backup Article").with(0).path();
+    let world = World::with_objects(25);
+    let path = world.run("col backup Article").succeeds().path();
     world
         .run(&format!("col restore {} --name Copy", path.display()))
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Copy");
     world
         .run(&format!(
             "col restore {} --name-suffix _2026",
             path.display()
         ))
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Article_2026");
 }
 
 #[test]
 fn a_merge_into_an_existing_collection_keeps_what_is_only_there() {
-    let world = World::with(25);
-    let path = world.run("col backup Article").with(0).path();
+    let world = World::with_objects(25);
+    let path = world.run("col backup Article").succeeds().path();
     world.store().fill("Other", 25, 4, 1);
     let article = world.store().dump("Article");
     // The collection loses all objects of the archive and gets five others.
-    world.run("col clear Article --force").with(0);
+    world.run("col clear Article --force").succeeds();
     world.store().fill("Article", 5, 4, 99);
     world
         .run(&format!("col restore {} --merge --force", path.display()))
-        .with(0);
+        .succeeds();
     let merged = world.store().dump("Article");
     assert_eq!(merged.len(), 30);
     assert!(article.iter().all(|object| merged.contains(object)));
@@ -120,13 +120,13 @@ fn a_merge_into_an_existing_collection_keeps_what_is_only_there() {
 #[test]
 fn clear_keeps_the_schema() {
     for method in ["auto", "recreate", "by-id"] {
-        let world = World::with(250);
+        let world = World::with_objects(250);
         let definition = world.store().definition("Article");
         world
             .run(&format!(
                 "col clear Article --force --keep-schema --method {method}"
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(world.store().count("Article"), 0, "{method}");
         assert_eq!(world.store().definition("Article"), definition, "{method}");
     }
@@ -135,11 +135,11 @@ fn clear_keeps_the_schema() {
 #[test]
 #[ignore = "thorough"]
 fn compression_makes_the_archive_smaller_and_other_tools_read_it() {
-    let world = World::with(250);
+    let world = World::with_objects(250);
     let size = |flags: &str| {
         let path = world
             .run(&format!("col backup Article -o out{} {flags}", flags.len()))
-            .with(0)
+            .succeeds()
             .path();
         let path = world.path().join(path);
         (std::fs::metadata(&path).unwrap().len(), path)
@@ -165,20 +165,22 @@ fn compression_makes_the_archive_smaller_and_other_tools_read_it() {
                 serde_json::from_slice(&std::fs::read(&document).unwrap()).unwrap();
             assert_eq!(inside["objects"], plain["objects"]);
         }
-        world.run(&format!("col verify {}", path.display())).with(0);
+        world
+            .run(&format!("col verify {}", path.display()))
+            .succeeds();
     }
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_resumed_run_reads_no_committed_page_again() {
-    let world = World::with(1000);
+    let world = World::with_objects(1000);
     let words = "col backup Article -o out --batch-size 100 --workers 1 --resume";
     let pages = ("GET", "/v1/objects?class=Article&limit=100");
     let ended = world.run_killed(words, 8, pages, Moment::Before);
     assert_eq!(ended.signal, Some(9));
     let before = world.sandbox.count(pages.0, pages.1);
-    let ended = world.run(words).with(0);
+    let ended = world.run(words).succeeds();
     assert!(
         ended.stderr.starts_with("resumed: backup of `Article`, "),
         "{ended:#?}"
@@ -192,22 +194,22 @@ fn a_resumed_run_reads_no_committed_page_again() {
             "col restore {} --name Copy",
             ended.path().display()
         ))
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_full_cycle_of_1_000_objects_with_the_original_deleted() {
-    let world = World::with(1000);
+    let world = World::with_objects(1000);
     let objects = world.store().dump("Article");
     let definition = world.store().definition("Article");
-    let path = world.run("col backup Article -o out -z").with(0).path();
-    world.run("col rm Article --force").with(0);
+    let path = world.run("col backup Article -o out -z").succeeds().path();
+    world.run("col rm Article --force").succeeds();
     assert_eq!(world.store().collections(), [""; 0]);
     world
         .run(&format!("col restore {}", path.display()))
-        .with(0);
+        .succeeds();
     assert!(
         world.store().dump("Article") == objects,
         "not every object came back as it was"

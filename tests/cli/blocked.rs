@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
@@ -17,7 +17,7 @@ fn blocked(world: &World) -> usize {
 
 /// The number of objects in the only archive.
 fn archived(world: &World) -> u64 {
-    let ended = world.run("backups ls --from out --json").with(0);
+    let ended = world.run("backups ls --from out --json").succeeds();
     let [archive] = &ended.json()[..1] else {
         panic!("{ended:#?}")
     };
@@ -28,14 +28,14 @@ fn archived(world: &World) -> u64 {
 #[ignore = "thorough"]
 fn a_killed_backup_continues_only_if_writes_were_blocked_all_the_time() {
     for is_restarted in [false, true] {
-        let world = World::with(120);
+        let world = World::with_objects(120);
         world.run_killed(BACKUP, 4, LISTING, Moment::Before);
         assert_eq!(blocked(&world), 1);
         if is_restarted {
             world.store().set_read_only("Article", false);
             world.store().fill("Article", 5, 4, 9);
         }
-        let ended = world.run(&format!("{BACKUP} --resume")).with(0);
+        let ended = world.run(&format!("{BACKUP} --resume")).succeeds();
         assert_eq!(
             ended.stderr.contains("starts over"),
             is_restarted,
@@ -44,17 +44,17 @@ fn a_killed_backup_continues_only_if_writes_were_blocked_all_the_time() {
         assert_eq!(blocked(&world), 0);
         let archive = ended.path();
         let restore = format!("col restore {} --name Copy", archive.display());
-        world.run(&restore).with(0);
+        world.run(&restore).succeeds();
         world.assert_equal("Article", "Copy");
     }
 }
 
 #[test]
 fn a_backup_whose_block_was_lost_is_not_called_exact() {
-    let world = World::with(120);
+    let world = World::with_objects(120);
     let store = world.store().clone();
     world.at_request(4, LISTING, move || store.set_read_only("Article", false));
-    let ended = world.run(BACKUP).with(3);
+    let ended = world.run(BACKUP).exits(Exit::Incomplete);
     assert!(
         ended.stderr.contains("not an exact point in time"),
         "{ended:#?}"
@@ -65,14 +65,16 @@ fn a_backup_whose_block_was_lost_is_not_called_exact() {
 
 #[test]
 fn a_clear_archives_what_was_written_after_its_plan() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let store = world.store().clone();
     // An application writes until the shard is blocked.
     world.at_request(1, SHARDS, move || store.fill("Article", 7, 4, 9));
-    world.run(CLEAR).with(0);
+    world.run(CLEAR).succeeds();
     assert_eq!((world.store().count("Article"), blocked(&world)), (0, 0));
     assert_eq!(archived(&world), 67);
-    world.run(&format!("{CLEAR} --method by-id")).with(2);
+    world
+        .run(&format!("{CLEAR} --method by-id"))
+        .exits(Exit::Usage);
 }
 
 #[test]
@@ -98,7 +100,7 @@ fn a_clear_that_is_killed_at_any_point_continues_or_can_be_cancelled() {
                     world.run(&format!("jobs cancel {}", job.job));
                 }
             } else {
-                world.run(&format!("{CLEAR} --resume")).with(0);
+                world.run(&format!("{CLEAR} --resume")).succeeds();
                 assert_eq!(world.store().count("Article"), 0);
             }
             assert_eq!(blocked(&world), 0, "{kind:?} {moment:?} {is_cancelled}");
@@ -130,28 +132,28 @@ pub fn with_tenants() -> World {
 /// A clear that cannot start because the backup is incomplete does not leave the collection blocked.
 #[test]
 fn a_clear_that_is_refused_after_its_backup_allows_writes_again() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let store = world.store().clone();
     world.at_request(3, LISTING, move || store.set_read_only("Article", false));
-    let ended = world.run(CLEAR).with(13);
+    let ended = world.run(CLEAR).exits(Exit::Difference);
     assert!(ended.stderr.contains("nothing was deleted"), "{ended:#?}");
     assert_eq!((world.store().count("Article"), blocked(&world)), (60, 0));
 }
 
 #[test]
 fn a_backup_that_takes_too_long_allows_writes_again() {
-    let world = World::with(2_100);
+    let world = World::with_objects(2_100);
     world
         .run(&format!("{BACKUP} --block-writes-at-most 1us"))
-        .with(2);
+        .exits(Exit::Usage);
     assert_eq!(world.writes().len(), 0);
     // Too small for an estimate.
-    let world = World::with(120);
+    let world = World::with_objects(120);
     let stall = Rule::new(LISTING.0, LISTING.1, When::Nth(4..=4), Fault::Stall(None));
     world.sandbox.faults().add(stall);
     let ended = world
         .run(&format!("{BACKUP} --block-writes-at-most 2s"))
-        .with(5);
+        .exits(Exit::Exhausted);
     assert_eq!(
         (blocked(&world), world.archives("out").len()),
         (0, 0),
@@ -161,7 +163,7 @@ fn a_backup_that_takes_too_long_allows_writes_again() {
 
 #[test]
 fn a_block_that_was_lost_for_a_while_after_a_restart_is_noticed() {
-    let world = World::with(240);
+    let world = World::with_objects(240);
     let reset = Rule::new(
         LISTING.0,
         LISTING.1,
@@ -175,7 +177,7 @@ fn a_block_that_was_lost_for_a_while_after_a_restart_is_noticed() {
             store.set_read_only("Article", is_blocked)
         });
     }
-    world.run(BACKUP).with(3);
+    world.run(BACKUP).exits(Exit::Incomplete);
 }
 
 /// The server refuses the write, but auto-schema adds its new property without an index.
@@ -184,8 +186,8 @@ fn a_block_that_was_lost_for_a_while_after_a_restart_is_noticed() {
 fn a_property_that_is_added_during_the_block_is_named_with_its_cure() {
     let moved = "col copy Article Copy --block-writes";
     for words in [BACKUP, moved] {
-        let world = World::with(120);
-        let plan = world.run(&format!("{words} --dry-run")).with(0);
+        let world = World::with_objects(120);
+        let plan = world.run(&format!("{words} --dry-run")).succeeds();
         let shown = format!("{}{}", plan.stdout, plan.stderr);
         assert!(shown.contains("auto-schema"), "{plan:#?}");
         let running = world.start_held(words, 1, SHARDS);
@@ -198,7 +200,7 @@ fn a_property_that_is_added_during_the_block_is_named_with_its_cure() {
         let object = json!({"class": "Article", "properties": {"colour": "red"}});
         support::post(world.sandbox.addr(), "/v1/objects", &object.to_string());
         world.sandbox.faults().clear();
-        let ended = running.wait().with(3);
+        let ended = running.wait().exits(Exit::Incomplete);
         for part in ["property `colour`", "restart every node"] {
             assert!(ended.stderr.contains(part), "{ended:#?}");
         }

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 
 use elysiactl::sandbox::{Settings, Store};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 /// The start of an object whose writer was killed.
 const TORN: &str = r#"{"id": "00000000-0000-4000-8000-000000000004", "properties": {"name": "thy"#;
@@ -45,8 +45,8 @@ fn named_lines(ended: &Ended) -> Vec<u32> {
 }
 
 #[track_caller]
-fn assert_names(ended: Ended, code: i32, lines: &[u32]) {
-    let ended = ended.with(code);
+fn assert_names(ended: Ended, code: Exit, lines: &[u32]) {
+    let ended = ended.exits(code);
     assert_eq!(named_lines(&ended), lines, "{ended:#?}");
 }
 
@@ -71,14 +71,14 @@ fn a_broken_json_line_is_named_with_the_filter_that_drops_it() {
     ] {
         let ended = restore(&world, "a.jsonl", lines_with(line, broken));
         ended.assert_says("jq -cR 'fromjson?'");
-        assert_names(ended, 13, &[line]);
+        assert_names(ended, Exit::Difference, &[line]);
     }
     let cut = format!("{}\r\n\r\n{TORN}", herb(1));
-    assert_names(restore(&world, "a.jsonl", cut), 13, &[3]);
+    assert_names(restore(&world, "a.jsonl", cut), Exit::Difference, &[3]);
     let twice = lines_with(2, TORN) + &lines_with(2, TORN);
-    assert_names(restore(&world, "a.jsonl", twice), 13, &[2]);
+    assert_names(restore(&world, "a.jsonl", twice), Exit::Difference, &[2]);
     let stray = lines_with(1, "connecting");
-    assert_names(restore(&world, "a.jsonl", stray), 14, &[1]);
+    assert_names(restore(&world, "a.jsonl", stray), Exit::Incompatible, &[1]);
     assert_eq!(world.writes(), [""; 0]);
 }
 
@@ -87,18 +87,24 @@ fn the_line_is_named_in_a_compressed_file_a_pipe_and_a_folder() {
     let world = world();
     let text = lines_with(2, TORN);
     let zstd = zstd::encode_all(text.as_bytes(), 1).unwrap();
-    assert_names(restore(&world, "a.jsonl.zst", zstd), 13, &[2]);
-    assert_names(restore(&world, "a.jsonl.gz", gzip(&text)), 13, &[2]);
+    assert_names(restore(&world, "a.jsonl.zst", zstd), Exit::Difference, &[2]);
+    assert_names(
+        restore(&world, "a.jsonl.gz", gzip(&text)),
+        Exit::Difference,
+        &[2],
+    );
 
     let mut piped = world.command("col restore - --schema herb.json");
     piped.stdin(std::fs::File::open(world.at("a.jsonl.gz")).unwrap());
-    assert_names(start(piped).wait(), 13, &[2]);
+    assert_names(start(piped).wait(), Exit::Difference, &[2]);
 
     std::fs::create_dir(world.at("parts")).unwrap();
     std::fs::write(world.at("parts/1.jsonl"), lines_with(1, &herb(9))).unwrap();
     for broken in [TORN, "timed out", "17"] {
         std::fs::write(world.at("parts/2.jsonl"), lines_with(2, broken)).unwrap();
-        let ended = world.run("col restore parts --schema herb.json").with(13);
+        let ended = world
+            .run("col restore parts --schema herb.json")
+            .exits(Exit::Difference);
         ended.assert_says("`2.jsonl`: line 2: ");
     }
 }
@@ -111,7 +117,7 @@ fn a_truncated_compressed_file_names_the_line_that_is_cut() {
         ("a.csv.gz", "id,name\n1,sage\n2,\"mint\nand".to_owned()),
     ] {
         let bytes = [gzip(&whole), gzip("more")[..12].to_vec()].concat();
-        assert_names(restore(&world, name, bytes), 13, &[3]);
+        assert_names(restore(&world, name, bytes), Exit::Difference, &[3]);
     }
 }
 
@@ -151,24 +157,28 @@ fn a_broken_value_of_a_document_is_named() {
             vec![2],
         ),
     ] {
-        assert_names(restore(&world, "a.json", text), 13, &lines);
+        assert_names(restore(&world, "a.json", text), Exit::Difference, &lines);
     }
     let latin = [format!("[{good},\n").as_bytes(), b"{\"id\": \"\xe9\"}]"].concat();
-    assert_names(restore(&world, "a.json", latin), 13, &[2]);
+    assert_names(restore(&world, "a.json", latin), Exit::Difference, &[2]);
 }
 
 #[test]
 fn a_broken_list_is_not_left_out_beside_a_good_one() {
     let world = world();
     let text = format!("{{\"Herb\": [{}],\n\"Spice\": [{{\"id\": a}}]}}", herb(1));
-    assert_names(restore(&world, "a.json", text), 13, &[2]);
+    assert_names(restore(&world, "a.json", text), Exit::Difference, &[2]);
 }
 
 #[test]
 fn a_broken_header_and_a_rejected_object_name_their_line() {
     let world = world();
-    assert_names(restore(&world, "a.csv", "\nid,name,name\n"), 14, &[2]);
+    assert_names(
+        restore(&world, "a.csv", "\nid,name,name\n"),
+        Exit::Incompatible,
+        &[2],
+    );
     let text = lines_with(3, r#"{"properties": {"name": "rue"}}"#);
-    let ended = restore(&world, "a.jsonl", text).with(3);
+    let ended = restore(&world, "a.jsonl", text).exits(Exit::Incomplete);
     ended.assert_says("it has no id (line 3)");
 }

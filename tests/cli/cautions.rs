@@ -5,7 +5,7 @@ use elysiactl::model::Definition;
 use elysiactl::sandbox::Settings;
 use elysiactl::weaviate::definitions_match;
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use uuid::Uuid;
 
 const MODULE: &str = "text2vec-ollama";
@@ -38,7 +38,7 @@ fn restored(document: &Value) -> World {
         ..Settings::default()
     });
     write(&world, "plants.json", document);
-    world.run("col restore plants.json").with(0);
+    world.run("col restore plants.json").succeeds();
     world
 }
 
@@ -66,15 +66,17 @@ fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
         write(&world, "fewer.json", &plants(schema, &fewer));
         world
             .run("col restore fewer.json --merge")
-            .with(15)
+            .exits(Exit::Declined)
             .assert_has("lose their vectors");
         let ended = world
             .run("col restore fewer.json --merge --force --verify")
-            .with(0);
+            .succeeds();
         ended.assert_has("lose their vectors");
         assert!(!ended.has("is unknown"), "{ended:#?}");
         assert_eq!(world.store().dump("Plant"), before);
-        let ended = world.run("col restore plants.json --merge --force").with(0);
+        let ended = world
+            .run("col restore plants.json --merge --force")
+            .succeeds();
         assert!(!ended.has("lose their"), "{ended:#?}");
     }
 }
@@ -97,13 +99,13 @@ fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
         );
         let ended = world
             .run(&format!("{verb} Kept --schema-patch model.json"))
-            .with(0);
+            .succeeds();
         ended.assert_has("the old vectors `b` are kept");
         let ended = world
             .run(&format!(
                 "{verb} Moved --schema-patch address.json --revectorize"
             ))
-            .with(0);
+            .succeeds();
         ended.assert_has("`apiEndpoint` does not choose a model");
         for name in ["Kept", "Moved"] {
             assert_eq!(world.store().dump(name), world.store().dump("Plant"));
@@ -118,7 +120,7 @@ fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
             BATCHES,
             Moment::Before,
         );
-        world.run(&format!("{words} --resume")).with(0);
+        world.run(&format!("{words} --resume")).succeeds();
         assert_eq!(world.store().count("New"), 3);
         for (old, new) in world
             .store()
@@ -140,7 +142,7 @@ fn centroids_cost_nothing_and_are_lost_without_references() {
     ));
     for verb in VERBS {
         let ended = world.run(&format!("{verb} New --skip-references --dry-run"));
-        ended.with(0).assert_has("--vectorizer none keeps them");
+        ended.succeeds().assert_has("--vectorizer none keeps them");
     }
 }
 
@@ -154,7 +156,7 @@ fn objects_that_the_target_will_delete_are_announced() {
         for flag in ["--dry-run", ""] {
             let ended = world
                 .run(&format!("{verb} New --schema-patch rule.json {flag}"))
-                .with(0);
+                .succeeds();
             ended.assert_has("will delete 2 expired objects");
             ended.assert_has(r#"{"objectTtlConfig":null}"#);
         }
@@ -165,7 +167,7 @@ fn objects_that_the_target_will_delete_are_announced() {
         let ended = world.run(&format!(
             "{verb} Renamed --schema-patch renamed.json --dry-run"
         ));
-        ended.with(0).assert_has("will delete 2 expired objects");
+        ended.succeeds().assert_has("will delete 2 expired objects");
     }
 }
 
@@ -179,7 +181,7 @@ fn an_index_of_a_new_type_keeps_its_distance_and_a_shared_compression() {
             write(&world, "type.json", &json!({"vectorIndexType": kind}));
             world
                 .run(&format!("{verb} {name} --schema-patch type.json"))
-                .with(0);
+                .succeeds();
             let made = &world.store().definition(name).unwrap()["vectorIndexConfig"];
             assert_eq!(made["distance"], "dot");
             assert_eq!(made["ef"], Value::Null);
@@ -198,7 +200,7 @@ fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences(
     let merge = || {
         world
             .run("col restore plants.json --merge --force --resume")
-            .with(0)
+            .succeeds()
     };
     merge();
     merge().assert_has("nothing to do");
@@ -224,8 +226,8 @@ fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences(
 fn a_merging_copy_warns_if_its_source_has_no_vectors() {
     let world = restored(&plants(json!({}), &unnamed()));
     write(&world, "bare.json", &plants(json!({}), &json!({})));
-    world.run("col restore bare.json --name Bare").with(0);
-    world.run("col copy Plant Full").with(0);
+    world.run("col restore bare.json --name Bare").succeeds();
+    world.run("col copy Plant Full").succeeds();
     let erased = "lose their vectors, if they have any, because the source has none for 3 objects";
 
     for (words, warns) in [
@@ -234,7 +236,7 @@ fn a_merging_copy_warns_if_its_source_has_no_vectors() {
         ("Bare Plant --merge --dry-run", true),
         ("Bare Plant --merge --force", true),
     ] {
-        let ended = world.run(&format!("col copy {words}")).with(0);
+        let ended = world.run(&format!("col copy {words}")).succeeds();
         let said = format!("{} {}", ended.stdout, ended.stderr);
         let said = Vec::from_iter(said.split_whitespace()).join(" ");
         assert_eq!(said.contains(erased), warns, "{ended:#?}");

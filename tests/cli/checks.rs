@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Fault, Object, Rule, Settings, When, sample_definition};
 use serde_json::json;
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 use support::sample;
 
 const PATCH: (&str, &str) = ("PATCH", "/v1/objects");
@@ -27,7 +27,7 @@ fn make_holes(world: &World, name: &str) {
 }
 
 fn damaged(objects: usize) -> World {
-    let world = World::with(objects);
+    let world = World::with_objects(objects);
     make_holes(&world, "Article");
     world
 }
@@ -82,10 +82,14 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
         let check = format!("col check Article Author --transport {transport}");
         let before = world.store().dump("Article");
         assert_eq!(
-            named(&world.run(&format!("{check} --json")).with(13)),
+            named(
+                &world
+                    .run(&format!("{check} --json"))
+                    .exits(Exit::Difference)
+            ),
             holes(&world)
         );
-        let ended = world.run(&check).with(13);
+        let ended = world.run(&check).exits(Exit::Difference);
         ended.assert_has(&format!(
             "missing from the index: 10 objects by vector: {}",
             before[0].id
@@ -98,38 +102,42 @@ fn the_check_names_exactly_the_holes_and_its_hint_mends_them() {
 
         let ended = world
             .run(&format!("{check} --repair --resume --force"))
-            .with(0);
+            .succeeds();
         ended.assert_has("done: repair of `Article`: 50 objects");
         ended.assert_has("repaired 10 objects");
         assert_eq!(world.sandbox.count(PATCH.0, PATCH.1), 20);
         assert_eq!(holes(&world), [""; 0]);
         assert_eq!(world.store().dump("Article"), before);
-        world.run(&check).with(0);
+        world.run(&check).succeeds();
     }
 }
 
 #[test]
 fn a_repair_needs_consent() {
     let world = damaged(10);
-    world.run("col check Article --repair").with(15);
+    world
+        .run("col check Article --repair")
+        .exits(Exit::Declined);
     world
         .run(&format!("{REPAIR} --dry-run --json"))
-        .with(0)
+        .succeeds()
         .json();
     for (words, variable, code) in [
-        ("col check Article", "ELYSIACTL_REPAIR", 2),
-        (REPAIR, "ELYSIACTL_DRY_RUN", 0),
+        ("col check Article", "ELYSIACTL_REPAIR", Exit::Usage),
+        (REPAIR, "ELYSIACTL_DRY_RUN", Exit::Done),
     ] {
         let mut command = world.command(words);
         command.env(variable, "true");
-        start(command).wait().with(code);
+        start(command).wait().exits(code);
     }
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
     for setting in [r#"protect = ["Art*"]"#, r#"access = "read""#] {
         let profile = format!("[profile.default]\n{setting}\n");
         std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
-        world.run("col check A* --repair --force").with(2);
-        world.run("col check A*").with(13);
+        world
+            .run("col check A* --repair --force")
+            .exits(Exit::Usage);
+        world.run("col check A*").exits(Exit::Difference);
     }
     assert_eq!(world.writes(), [""; 0]);
     assert!(world.jobs().is_empty());
@@ -147,14 +155,14 @@ fn a_killed_repair_leaves_no_changed_vector_however_it_continues() {
             world.run_killed(REPAIR, number, PATCH, moment);
             world
                 .run(REPAIR)
-                .with(8)
+                .exits(Exit::Mismatch)
                 .assert_has("earlier repair of `Article`");
             pass_time(&world);
             let words = match next {
                 "resume" | "cancel" => format!("jobs {next} {}", world.unfinished().unwrap()),
                 flag => format!("{REPAIR} {flag}"),
             };
-            world.run(&words).with(0);
+            world.run(&words).succeeds();
             assert_eq!(world.store().dump("Article"), before, "{number} {next}");
             assert!(
                 next == "cancel" || holes(&world).is_empty(),
@@ -171,21 +179,24 @@ fn a_repair_counts_as_no_restore() {
     let world = damaged(10);
     world.run_killed(REPAIR, 1, PATCH, Moment::Before);
     let job = world.unfinished().unwrap();
-    let ended = world.run("col backup Article -o out").with(0);
+    let ended = world.run("col backup Article -o out").succeeds();
     assert!(!ended.stderr.contains("unfinished"), "{ended:#?}");
-    world.run("jobs ls").with(0).assert_has("repair");
-    world.run(&format!("jobs show {job} --json")).with(0).json();
+    world.run("jobs ls").succeeds().assert_has("repair");
+    world
+        .run(&format!("jobs show {job} --json"))
+        .succeeds()
+        .json();
     world
         .run(&format!("jobs cancel {job} --remove-target --force"))
-        .with(2);
+        .exits(Exit::Usage);
     world
         .run(&format!("jobs resume {job} --metrics-file job.prom"))
-        .with(0);
+        .succeeds();
     let metrics = std::fs::read_to_string(world.at("job.prom")).unwrap();
     assert!(!metrics.contains("\"restore\""), "{metrics}");
     world
         .run(&format!("col restore --retry-rejects {job}"))
-        .with(2);
+        .exits(Exit::Usage);
 }
 
 #[test]
@@ -195,7 +206,7 @@ fn what_cannot_be_mended_is_a_difference() {
     let id = world.store().dump("Article")[0].id;
     world.store().unindex_ids("Article", "", &[id]);
     pass_time(&world);
-    let ended = world.run(REPAIR).with(13);
+    let ended = world.run(REPAIR).exits(Exit::Difference);
     ended.assert_has("1 object could not be repaired");
     ended.assert_has(&id.to_string());
 }
@@ -214,7 +225,7 @@ fn a_check_that_may_not_search_is_incomplete() {
         .add(Rule::new("POST", "/v1/graphql", When::Always, forbidden));
     world
         .run("col check Article --transport rest")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has("not checked");
 }
 
@@ -224,15 +235,22 @@ fn inactive_tenants_are_named_and_only_a_repair_activates_them() {
     let world = with_tenants();
     world.store().set_activity("Article", "b", Activity::Cold);
     let states = world.store().tenants("Article");
-    world.run(REPAIR).with(3).assert_has("were not checked: b");
-    world.run("col check Article").with(3);
-    world.run("col check Article --skip-inactive").with(0);
-    world.run("col check Article --tenant a,c").with(0);
-    world.run("col check Article --tenant d").with(10);
-    world.run("col check Article --activate-tenants").with(2);
+    world
+        .run(REPAIR)
+        .exits(Exit::Incomplete)
+        .assert_has("were not checked: b");
+    world.run("col check Article").exits(Exit::Incomplete);
+    world.run("col check Article --skip-inactive").succeeds();
+    world.run("col check Article --tenant a,c").succeeds();
+    world
+        .run("col check Article --tenant d")
+        .exits(Exit::NotFound);
+    world
+        .run("col check Article --activate-tenants")
+        .exits(Exit::Usage);
     let repair = format!("{REPAIR} --activate-tenants --resume");
     world.run_killed(&repair, 1, PATCH, Moment::After);
-    world.run(&repair).with(0);
+    world.run(&repair).succeeds();
     assert_eq!(world.store().tenants("Article"), states);
     assert_eq!(holes(&world), [""; 0]);
 }
@@ -258,7 +276,7 @@ fn a_tenant_that_closes_during_the_check_is_a_note() {
                 .run(&format!(
                     "col check Article --json --transport rest --retry-for {time}"
                 ))
-                .with(13);
+                .exits(Exit::Difference);
             ended.assert_has("meanwhile were not checked: a");
             ended.assert_has("\"is_complete\":true");
             assert_eq!(named(&ended).len(), others.len());
@@ -271,14 +289,14 @@ fn a_tenant_that_is_deleted_while_it_is_mended_does_not_stop_the_repair() {
     let world = with_tenants();
     let store = world.store().clone();
     world.at_request(1, PATCH, move || store.remove_tenant("Article", "a"));
-    world.run(REPAIR).with(0);
+    world.run(REPAIR).succeeds();
     assert_eq!(holes(&world), [""; 0]);
 }
 
 fn with_standby() -> World {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     pass_time(&world);
-    world.run(SYNC).with(0);
+    world.run(SYNC).succeeds();
     world
 }
 
@@ -290,11 +308,11 @@ fn a_repaired_standby_is_still_a_standby() {
         make_holes(&world, "Spare");
         world
             .run(&format!("col check Spare --repair --force{elsewhere}"))
-            .with(0);
+            .succeeds();
         if elsewhere.is_empty() {
             change_first(&world, "Article", retitle);
         }
-        world.run(SYNC).with(0);
+        world.run(SYNC).succeeds();
         world.assert_equal("Article", "Spare");
         assert_eq!(world.store().unfindable("Spare"), []);
     }
@@ -306,18 +324,23 @@ fn a_repair_does_not_hide_a_write_to_a_standby() {
     let world = with_standby();
     change_first(&world, "Spare", retitle);
     make_holes(&world, "Spare");
-    world.run("col check Spare --repair --force").with(0);
-    world.run(SYNC).with(8).assert_has("no longer a standby");
+    world.run("col check Spare --repair --force").succeeds();
+    world
+        .run(SYNC)
+        .exits(Exit::Mismatch)
+        .assert_has("no longer a standby");
 }
 
 #[test]
 fn an_alias_always_waits_for_the_index() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let copy = "col copy Article New --block-writes --switch-alias Live";
-    world.run(&format!("{copy} --no-wait-for-index")).with(2);
+    world
+        .run(&format!("{copy} --no-wait-for-index"))
+        .exits(Exit::Usage);
     world.run_killed(copy, 1, ("POST", "/v1/batch/objects"), Moment::Before);
     let job = world.unfinished().unwrap();
     world
         .run(&format!("jobs resume {job} --no-wait-for-index"))
-        .with(2);
+        .exits(Exit::Usage);
 }

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::net::TcpListener;
 use std::process::Command;
 
-use support::program::{Moment, World, start};
+use support::program::{Exit, Moment, World, start};
 
 /// What bash offers for the last word of a line, and what it prints.
 fn offered(world: &World, line: &str, variables: &[(&str, &str)]) -> Vec<String> {
@@ -33,7 +33,7 @@ fn offered(world: &World, line: &str, variables: &[(&str, &str)]) -> Vec<String>
     bash.envs(variables.iter().copied());
     bash.stdout(std::process::Stdio::piped())
         .stderr(std::process::Stdio::piped());
-    let ended = start(bash).wait().with(0);
+    let ended = start(bash).wait().succeeds();
     assert_eq!(ended.stderr, "", "{line}");
     ended.stdout.lines().map(str::to_owned).collect()
 }
@@ -41,7 +41,7 @@ fn offered(world: &World, line: &str, variables: &[(&str, &str)]) -> Vec<String>
 #[test]
 #[ignore = "thorough"]
 fn tab_offers_commands_flags_collections_jobs_and_archives() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     world.store().fill("Author", 1, 4, 1);
     let patient = [("ELYSIACTL_COMPLETION_LIMIT", "1m")];
     let offered = |line: &str| offered(&world, line, &patient);
@@ -51,7 +51,7 @@ fn tab_offers_commands_flags_collections_jobs_and_archives() {
     assert_eq!(offered("elysiactl col backup A"), ["Article", "Author"]);
     assert_eq!(offered("elysiactl col diff Article Au"), ["Author"]);
 
-    let archive = world.run("col backup Article").with(0).path();
+    let archive = world.run("col backup Article").succeeds().path();
     let archive = archive.strip_prefix(".").unwrap().display().to_string();
     assert_eq!(
         offered("elysiactl col verify backups/Art"),
@@ -72,7 +72,7 @@ fn tab_offers_commands_flags_collections_jobs_and_archives() {
 
 #[test]
 fn without_a_server_tab_offers_the_flags_and_prints_nothing() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     // It accepts connections and never answers.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent_url = format!("http://{}", silent.local_addr().unwrap());
@@ -86,9 +86,9 @@ fn without_a_server_tab_offers_the_flags_and_prints_nothing() {
         assert!(offered.contains(&"--all".to_owned()), "{url}: {offered:?}");
         assert!(!offered.contains(&"Article".to_owned()), "{url}");
     }
-    world.run("completions tcl").with(2);
+    world.run("completions tcl").exits(Exit::Usage);
     for shell in ["zsh", "fish", "elvish", "powershell"] {
-        let script = world.run(&format!("completions {shell}")).with(0).stdout;
+        let script = world.run(&format!("completions {shell}")).succeeds().stdout;
         assert!(
             script.contains(&format!("\"{shell}\"")) || script.contains(&format!("={shell} ")),
             "{script}"

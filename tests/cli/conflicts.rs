@@ -4,7 +4,7 @@ use std::path::Path;
 
 use elysiactl::sandbox::{Fault, Rule, When};
 use support::program::words::{fails_at_last, named};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=40");
 const BATCHES: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -12,7 +12,7 @@ const BACKUP: &str = "col backup Article -o out --batch-size 40 --workers 1";
 
 /// A backup that was killed after two of its six pages.
 fn killed() -> World {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let ended = world.run_killed(BACKUP, 3, PAGES, Moment::Before);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     world
@@ -21,8 +21,8 @@ fn killed() -> World {
 /// A finished archive, and a restore of it as `Copy` that was killed at its third batch. The first request of a job
 /// stores one object, to check where gRPC leads.
 fn killed_restore() -> (World, String) {
-    let world = World::with(230);
-    let archive = world.run("col backup Article -o first").with(0).path();
+    let world = World::with_objects(230);
+    let archive = world.run("col backup Article -o first").succeeds().path();
     let words = format!(
         "col restore {} --name Copy --batch-size 40 --workers 1",
         archive.display()
@@ -36,7 +36,7 @@ fn killed_restore() -> (World, String) {
 #[ignore = "thorough"]
 fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
     let world = killed();
-    let ended = world.run(BACKUP).with(8);
+    let ended = world.run(BACKUP).exits(Exit::Mismatch);
     let text = named(&world, &ended.stderr);
     // The number of objects that were committed before the third page differs from run to run.
     let (before, after) = text.split_once("  kept: ").unwrap();
@@ -52,7 +52,7 @@ fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
     );
 
     let job = world.unfinished().unwrap();
-    let ended = world.run(&format!("{BACKUP} --restart")).with(0);
+    let ended = world.run(&format!("{BACKUP} --restart")).succeeds();
     assert!(
         ended
             .stderr
@@ -65,18 +65,18 @@ fn an_unfinished_job_exits_8_and_can_be_resumed_or_restarted() {
 
     let (world, words) = killed_restore();
     let kept = "error: an earlier restore of `DIR/first/";
-    let ended = world.run(&words).with(8);
+    let ended = world.run(&words).exits(Exit::Mismatch);
     assert!(named(&world, &ended.stderr).starts_with(kept), "{ended:#?}");
     fails_at_last(
         &world,
         &format!("{words} --restart"),
-        15,
+        Exit::Declined,
         "error: not confirmed: standard input is not a terminal\n  kept: nothing was changed\n  \
          hint: pass --force to confirm in advance\n",
     );
     assert_eq!(world.store().count("Copy"), 80);
 
-    world.run(&format!("{words} --restart --force")).with(0);
+    world.run(&format!("{words} --restart --force")).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -93,7 +93,9 @@ fn a_resume_with_other_settings_exits_8_with_a_table_of_the_differences() {
         ),
         ("--skip-vectors", "vectors", "yes", "no"),
     ] {
-        let ended = world.run(&format!("{BACKUP} --resume {flags}")).with(8);
+        let ended = world
+            .run(&format!("{BACKUP} --resume {flags}"))
+            .exits(Exit::Mismatch);
         let text = named(&world, &ended.stderr);
         let row = text
             .lines()
@@ -111,7 +113,7 @@ fn a_resume_with_other_settings_exits_8_with_a_table_of_the_differences() {
     // Tuning options may change.
     world
         .run("col backup Article -o out --batch-size 10 --workers 3 --rate 5000/s --resume")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -120,9 +122,11 @@ fn a_resume_with_another_archive_exits_8() {
     let (world, words) = killed_restore();
     let archive = words.split(' ').nth(2).unwrap();
     world.store().fill("Article", 40, 4, 9);
-    let other = world.run("col backup Article -o other").with(0).path();
+    let other = world.run("col backup Article -o other").succeeds().path();
     std::fs::copy(world.path().join(other), world.path().join(archive)).unwrap();
-    let ended = world.run(&format!("{words} --resume")).with(8);
+    let ended = world
+        .run(&format!("{words} --resume"))
+        .exits(Exit::Mismatch);
     assert!(
         named(&world, &ended.stderr)
             .contains("error: job JOB was started with different settings: "),
@@ -133,11 +137,11 @@ fn a_resume_with_another_archive_exits_8() {
 
 #[test]
 fn a_second_run_at_the_same_time_exits_11() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let running = world.start_held(BACKUP, 3, PAGES);
     let pid = running.pid();
     for flags in ["", "--resume", "--restart"] {
-        let ended = world.run(&format!("{BACKUP} {flags}")).with(11);
+        let ended = world.run(&format!("{BACKUP} {flags}")).exits(Exit::Locked);
         assert!(
             ended
                 .stderr
@@ -148,10 +152,10 @@ fn a_second_run_at_the_same_time_exits_11() {
     }
     let job = world.unfinished().unwrap();
     for words in [format!("jobs resume {job}"), format!("jobs cancel {job}")] {
-        world.run(&words).with(11);
+        world.run(&words).exits(Exit::Locked);
     }
     world.sandbox.faults().clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     assert_eq!(world.archives("out").len(), 1);
 }
 
@@ -184,7 +188,9 @@ fn a_missing_or_damaged_journal_exits_9_and_a_restart_works() {
         } else {
             garble(&journal)
         }
-        let ended = world.run(&format!("{BACKUP} --resume")).with(9);
+        let ended = world
+            .run(&format!("{BACKUP} --resume"))
+            .exits(Exit::JournalDamaged);
         assert!(ended.stderr.contains("error: "), "{ended:#?}");
         assert!(
             ended
@@ -193,17 +199,19 @@ fn a_missing_or_damaged_journal_exits_9_and_a_restart_works() {
             "{ended:#?}"
         );
         assert_eq!(world.archives("out"), [""; 0]);
-        let archive = world.run(&format!("{BACKUP} --restart")).with(0).path();
+        let archive = world.run(&format!("{BACKUP} --restart")).succeeds().path();
         world
             .run(&format!("col verify {}", archive.display()))
-            .with(0);
+            .succeeds();
     }
     let (world, words) = killed_restore();
     std::fs::remove_dir_all(job_folder(&world).join("journal")).unwrap();
-    let ended = world.run(&format!("{words} --resume")).with(9);
+    let ended = world
+        .run(&format!("{words} --resume"))
+        .exits(Exit::JournalDamaged);
     let hint = "`--restart`, which deletes a collection that the job has created";
     assert!(ended.stderr.contains(hint), "{ended:#?}");
-    world.run(&format!("{words} --restart --force")).with(0);
+    world.run(&format!("{words} --restart --force")).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -211,11 +219,11 @@ fn a_missing_or_damaged_journal_exits_9_and_a_restart_works() {
 fn a_job_with_an_unreadable_state_file_is_listed_and_never_counts_as_finished() {
     let world = killed();
     std::fs::write(job_folder(&world).join("state.json"), "{").unwrap();
-    let ended = world.run("jobs ls").with(0);
+    let ended = world.run("jobs ls").succeeds();
     assert!(ended.stdout.contains("unreadable"), "{ended:#?}");
     assert_eq!(world.archives("out"), [""; 0]);
     let elsewhere = BACKUP.replace("out", "other");
-    world.run(&format!("{elsewhere} --resume")).with(0);
+    world.run(&format!("{elsewhere} --resume")).succeeds();
     assert_eq!(
         (world.archives("out").len(), world.archives("other").len()),
         (0, 1)
@@ -224,8 +232,8 @@ fn a_job_with_an_unreadable_state_file_is_listed_and_never_counts_as_finished() 
 
 #[test]
 fn a_refusal_before_the_first_batch_leaves_nothing_behind() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o first").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o first").succeeds().path();
     let refused = Fault::Status {
         status: 422,
         retry_after: None,
@@ -247,15 +255,15 @@ fn a_refusal_before_the_first_batch_leaves_nothing_behind() {
         (None, vec!["Article".to_owned()])
     );
     world.sandbox.faults().clear();
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn a_backup_of_a_recreated_collection_is_not_resumed() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     // Without a finished archive, the hint would depend on whether a batch was committed before the kill.
-    world.run(BACKUP).with(0);
+    world.run(BACKUP).succeeds();
     let ended = world.run_killed(BACKUP, 3, PAGES, Moment::Before);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     let empty = elysiactl::sandbox::Store::new().snapshot();
@@ -264,12 +272,12 @@ fn a_backup_of_a_recreated_collection_is_not_resumed() {
     fails_at_last(
         &world,
         &format!("{BACKUP} --resume"),
-        8,
+        Exit::Mismatch,
         "error: job JOB cannot continue: collection `Article` was deleted and re-created\n  \
          kept: the job is unchanged\n  \
          hint: pass --restart to start over with the current collection; if there is none, run `elysiactl jobs cancel JOB --state-dir STATE`\n",
     );
-    world.run(&format!("{BACKUP} --restart")).with(0);
+    world.run(&format!("{BACKUP} --restart")).succeeds();
 }
 
 #[test]
@@ -278,7 +286,7 @@ fn an_unfinished_backup_that_is_too_old_starts_over() {
     let job = world.unfinished().unwrap();
     let ended = world
         .run(&format!("{BACKUP} --resume --resume-within 0s"))
-        .with(0);
+        .succeeds();
     assert!(
         ended.stderr.contains(&format!(
             "warning: job {job} is too old to be resumed (--resume-within); the backup starts over"
@@ -293,11 +301,11 @@ fn an_unfinished_backup_that_is_too_old_starts_over() {
 
 #[test]
 fn a_repeated_restore_has_nothing_to_do_or_exits_8_if_the_target_has_changed() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o first").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o first").succeeds().path();
     let words = format!("col restore {} --name Copy --resume", archive.display());
-    world.run(&words).with(0);
-    let ended = world.run(&words).with(0);
+    world.run(&words).succeeds();
+    let ended = world.run(&words).succeeds();
     assert!(
         ended
             .stderr
@@ -305,7 +313,7 @@ fn a_repeated_restore_has_nothing_to_do_or_exits_8_if_the_target_has_changed() {
         "{ended:#?}"
     );
     world.store().fill("Copy", 5, 4, 77);
-    let ended = world.run(&words).with(8);
+    let ended = world.run(&words).exits(Exit::Mismatch);
     assert!(
         ended
             .stderr
@@ -325,7 +333,9 @@ fn created_by_another_program() -> (World, String) {
     world.at_request(2, ("POST", "/v1/schema"), move || {
         store.fill("Article", 4, 4, 5)
     });
-    let ended = world.run("col clear Article --force").with(7);
+    let ended = world
+        .run("col clear Article --force")
+        .exits(Exit::TargetRefused);
     let words = "another program created a new collection `Article`";
     assert!(ended.stderr.contains(words), "{ended:#?}");
     let job = world.unfinished().expect("its definition is kept");
@@ -342,12 +352,18 @@ fn kept_definition(world: &World, job: &str) -> String {
 fn a_collection_that_another_program_creates_during_a_clear_is_never_deleted() {
     let (world, job) = created_by_another_program();
     for (words, code) in [
-        (format!("jobs cancel {job}"), 7),
-        ("col clear Article --force --resume".into(), 7),
-        ("col clear Article --force --restart".into(), 7),
-        ("col rm Article --force".into(), 8),
+        (format!("jobs cancel {job}"), Exit::TargetRefused),
+        (
+            "col clear Article --force --resume".into(),
+            Exit::TargetRefused,
+        ),
+        (
+            "col clear Article --force --restart".into(),
+            Exit::TargetRefused,
+        ),
+        ("col rm Article --force".into(), Exit::Mismatch),
     ] {
-        world.run(&words).with(code);
+        world.run(&words).exits(code);
         assert_eq!(world.store().count("Article"), 4, "{words}");
         assert!(kept_definition(&world, &job).contains("the real one"));
     }
@@ -361,26 +377,28 @@ fn the_user_can_keep_a_collection_that_another_program_created_during_a_clear() 
         ("col clear Article --force --restart --moved", 0),
     ] {
         let (world, job) = created_by_another_program();
-        world.run(&words.replace("JOB", &job)).with(0);
+        world.run(&words.replace("JOB", &job)).succeeds();
         assert_eq!(
             (world.store().count("Article"), world.unfinished()),
             (left, None),
             "{words}"
         );
         assert!(kept_definition(&world, &job).contains("the real one"));
-        world.run("col rm Article --force").with(0);
+        world.run("col rm Article --force").succeeds();
     }
 }
 
 #[test]
 fn objects_written_after_a_killed_re_creation_are_kept_and_counted() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let words = "col clear Article --force";
     // The second creation is that of the collection; the job does not learn that it succeeded.
     let ended = world.run_killed(words, 2, ("POST", "/v1/schema"), Moment::After);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     world.store().fill("Article", 4, 4, 5);
-    let ended = world.run(&format!("{words} --resume")).with(3);
+    let ended = world
+        .run(&format!("{words} --resume"))
+        .exits(Exit::Incomplete);
     assert!(ended.stderr.contains("4 objects created"), "{ended:#?}");
     assert_eq!(
         (world.store().count("Article"), world.unfinished()),
@@ -391,7 +409,9 @@ fn objects_written_after_a_killed_re_creation_are_kept_and_counted() {
 #[test]
 fn the_json_error_of_a_resume_lists_the_different_settings() {
     let world = killed();
-    let ended = world.run(&format!("{BACKUP} --resume -z --json")).with(8);
+    let ended = world
+        .run(&format!("{BACKUP} --resume -z --json"))
+        .exits(Exit::Mismatch);
     let lines = ended.json();
     let error = lines.iter().find(|line| line["type"] == "error").unwrap();
     let expected = serde_json::json!([{"name": "compression", "then": "none", "now": "gzip"}]);
@@ -400,7 +420,7 @@ fn the_json_error_of_a_resume_lists_the_different_settings() {
 
 #[test]
 fn the_same_command_finishes_a_killed_removal() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = "col rm Article --force";
     for (number, moment) in [(1, Moment::Before), (1, Moment::After)] {
         let ended = world.run_killed(words, number, ("DELETE", "/v1/schema/Article"), moment);
@@ -408,17 +428,17 @@ fn the_same_command_finishes_a_killed_removal() {
     }
     assert!(world.unfinished().is_some() && world.store().collections().is_empty());
     // The first run was already confirmed.
-    world.run("col rm Article").with(0);
+    world.run("col rm Article").succeeds();
     assert_eq!(world.unfinished(), None);
-    world.run("col rm Article --force").with(10);
+    world.run("col rm Article --force").exits(Exit::NotFound);
 }
 
 #[test]
 fn a_removal_lists_the_choices_for_an_unfinished_clear() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let clear = "col clear Article --force";
     world.run_killed(clear, 1, ("DELETE", "/v1/schema/Article"), Moment::Before);
-    let ended = world.run("col rm Article --force").with(8);
+    let ended = world.run("col rm Article --force").exits(Exit::Mismatch);
     let hint = "hint: find the unfinished job with `elysiactl jobs ls --state-dir STATE`, then run \
                 `elysiactl jobs resume ID --state-dir STATE` or `elysiactl jobs cancel ID --state-dir STATE`\n";
     let said = support::program::words::named(&world, &ended.stderr);
@@ -434,12 +454,15 @@ fn the_hint_for_a_damaged_record_of_a_restore_leads_out() {
         let job = world.unfinished().unwrap();
         let path = job_folder(&world).join(file);
         std::fs::write(&path, "junk").unwrap();
-        let said = world.run(&format!("{words} --resume")).with(9).stderr;
+        let said = world
+            .run(&format!("{words} --resume"))
+            .exits(Exit::JournalDamaged)
+            .stderr;
         let (error, hint) = said.split_once("hint: ").expect(&said);
         assert!(error.contains(file) && hint.contains("delete "), "{said}");
         std::fs::remove_file(path).unwrap();
-        world.run(&format!("jobs cancel {job} --force")).with(0);
-        world.run(&format!("{words} --merge --force")).with(0);
+        world.run(&format!("jobs cancel {job} --force")).succeeds();
+        world.run(&format!("{words} --merge --force")).succeeds();
         world.assert_equal("Article", "Copy");
     }
 }

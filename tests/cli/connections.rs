@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use elysiactl::sandbox::{Settings, Snapshot};
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 fn locked(key: &str) -> World {
     World::new(Settings {
@@ -83,17 +83,17 @@ fn variables_are_read_from_a_file_only_if_it_is_named() {
     let other = "http://127.0.0.1:1";
     let text = format!("# server\nexport WEAVIATE_URL=\"{url}\"\nWEAVIATE_API_KEY='$a#b'\n");
     std::fs::write(world.path().join(".env"), text).unwrap();
-    let shown = run_with(&world, "config show", &[]).with(0).stdout;
+    let shown = run_with(&world, "config show", &[]).succeeds().stdout;
     assert!(!shown.contains(&url), "{shown}");
-    run_with(&world, "col ls --env-file .env", &[]).with(0);
-    run_with(&world, "col ls", &[("ELYSIACTL_ENV_FILE", ".env")]).with(0);
+    run_with(&world, "col ls --env-file .env", &[]).succeeds();
+    run_with(&world, "col ls", &[("ELYSIACTL_ENV_FILE", ".env")]).succeeds();
     let set = [("WEAVIATE_URL", other)];
     let shown = run_with(&world, "config show --env-file .env", &set)
-        .with(0)
+        .succeeds()
         .stdout;
     assert!(shown.contains(other), "{shown}");
     std::fs::write(world.path().join(".env"), "s3cret").unwrap();
-    let refused = run_with(&world, "col ls --env-file .env", &[]).with(2);
+    let refused = run_with(&world, "col ls --env-file .env", &[]).exits(Exit::Usage);
     assert!(
         refused
             .stderr
@@ -131,7 +131,7 @@ fn a_resumed_job_keeps_its_address_profile_and_key_whatever_the_environment_cont
         ("ELYSIACTL_URL", url.as_str()),
     ];
     let words = format!("jobs resume {job}");
-    run_with(&one, &words, &elsewhere).with(0);
+    run_with(&one, &words, &elsewhere).succeeds();
     assert!(other.sandbox.requests().is_empty());
     assert_eq!(one.archives("out").len(), 1);
 }
@@ -139,7 +139,7 @@ fn a_resumed_job_keeps_its_address_profile_and_key_whatever_the_environment_cont
 /// The default address has no gRPC server, so the job would fail.
 #[test]
 fn a_resumed_job_keeps_its_grpc_address() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     world.run_killed(
         "col backup Article -o out --batch-size 10",
         3,
@@ -147,7 +147,7 @@ fn a_resumed_job_keeps_its_grpc_address() {
         Moment::Before,
     );
     let words = format!("jobs resume {}", world.unfinished().unwrap());
-    run_with(&world, &words, &[("ELYSIACTL_TRANSPORT", "grpc")]).with(0);
+    run_with(&world, &words, &[("ELYSIACTL_TRANSPORT", "grpc")]).succeeds();
     assert!(world.sandbox.count_calls("Search") > 0);
 }
 
@@ -162,7 +162,7 @@ fn a_resumed_job_uses_the_key_of_the_environment_only_for_its_own_server() {
     one.kill_command(begun, 3, READ, Moment::Before);
     let job = one.unfinished().unwrap();
     let words = format!("jobs resume {job}");
-    let unset = run_with(&one, &words, &[]).with(2);
+    let unset = run_with(&one, &words, &[]).exits(Exit::Usage);
     assert!(
         unset
             .stderr
@@ -173,13 +173,13 @@ fn a_resumed_job_uses_the_key_of_the_environment_only_for_its_own_server() {
         ("WEAVIATE_URL", url_of_other.as_str()),
         ("WEAVIATE_API_KEY", "of-other"),
     ];
-    let refused = run_with(&one, &words, &moved).with(2);
+    let refused = run_with(&one, &words, &moved).exits(Exit::Usage);
     assert!(
         refused.stderr.contains("now belongs to another server"),
         "{refused:#?}"
     );
     assert!(other.sandbox.requests().is_empty());
-    run_with(&one, &words, &[("WEAVIATE_URL", &url), key]).with(0);
+    run_with(&one, &words, &[("WEAVIATE_URL", &url), key]).succeeds();
     let report =
         std::fs::read_to_string(one.state_dir().join("jobs").join(&job).join("state.json"));
     assert!(!report.unwrap().contains("of-one"));
@@ -198,18 +198,18 @@ fn the_key_of_a_job_is_not_sent_to_an_address_from_the_command_line() {
     let job = one.unfinished().unwrap();
     let elsewhere = RecordingServer::listen();
     let words = format!("jobs resume {job} --url {} --retry-for 1s", elsewhere.url);
-    run_with(&one, &words, &[]).with(8);
-    run_with(&one, &format!("{words} --moved"), &[]).with(12);
+    run_with(&one, &words, &[]).exits(Exit::Mismatch);
+    run_with(&one, &format!("{words} --moved"), &[]).exits(Exit::Unauthorised);
     assert!(!elsewhere.heard().contains("of-one"));
     // With its own address, the job finds its key file from any folder.
     let mut command = one.command(&format!("jobs resume {job}"));
     command.current_dir("/").env_remove("WEAVIATE_URL");
-    start(command).wait().with(0);
+    start(command).wait().succeeds();
 }
 
 #[test]
 fn a_resume_with_another_profile_is_refused() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     write_profile(&world, "[profile.p]\nprotect = [\"Nothing\"]\n");
     world.run_killed(
         "col backup Article -o out --batch-size 10",
@@ -218,7 +218,9 @@ fn a_resume_with_another_profile_is_refused() {
         Moment::Before,
     );
     let job = world.unfinished().unwrap();
-    let ended = world.run(&format!("jobs resume {job} -P p")).with(8);
+    let ended = world
+        .run(&format!("jobs resume {job} -P p"))
+        .exits(Exit::Mismatch);
     assert!(
         ended.stderr.contains("was started without a profile"),
         "{ended:#?}"
@@ -227,7 +229,7 @@ fn a_resume_with_another_profile_is_refused() {
 
 #[test]
 fn a_resumed_clear_respects_protection_that_was_added_to_the_profile() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let url = world.sandbox.url();
     let profile = format!("[profile.p]\nurl = \"{url}\"\n");
     write_profile(&world, &profile);
@@ -236,10 +238,10 @@ fn a_resumed_clear_respects_protection_that_was_added_to_the_profile() {
     let job = world.unfinished().unwrap();
     write_profile(&world, &format!("{profile}protect = [\"Article\"]\n"));
     let before = world.store().count("Article");
-    let ended = world.run(&format!("jobs resume {job}")).with(2);
+    let ended = world.run(&format!("jobs resume {job}")).exits(Exit::Usage);
     assert!(ended.stderr.contains("protected"), "{ended:#?}");
     write_profile(&world, &format!("{profile}access = \"read\"\n"));
-    let ended = world.run(&format!("jobs resume {job}")).with(2);
+    let ended = world.run(&format!("jobs resume {job}")).exits(Exit::Usage);
     assert!(
         ended.stderr.contains("allows only commands that read"),
         "{ended:#?}"
@@ -249,8 +251,8 @@ fn a_resumed_clear_respects_protection_that_was_added_to_the_profile() {
 
 #[test]
 fn a_job_of_an_earlier_version_is_not_resumed_on_another_server() {
-    let one = World::with(60);
-    let other = World::with(60);
+    let one = World::with_objects(60);
+    let other = World::with_objects(60);
     one.run_killed(
         "col backup Article -o out --batch-size 10",
         3,
@@ -266,7 +268,7 @@ fn a_job_of_an_earlier_version_is_not_resumed_on_another_server() {
     let url = other.sandbox.url();
     for verb in ["resume", "cancel"] {
         let words = format!("jobs {verb} {job}");
-        let refused = run_with(&one, &words, &[("WEAVIATE_URL", &url)]).with(8);
+        let refused = run_with(&one, &words, &[("WEAVIATE_URL", &url)]).exits(Exit::Mismatch);
         assert!(
             refused
                 .stderr
@@ -275,7 +277,7 @@ fn a_job_of_an_earlier_version_is_not_resumed_on_another_server() {
         );
     }
     assert!(other.sandbox.requests().is_empty());
-    run_with(&one, &format!("jobs resume {job}"), &[]).with(0);
+    run_with(&one, &format!("jobs resume {job}"), &[]).succeeds();
 }
 
 #[test]
@@ -295,7 +297,7 @@ fn the_key_of_the_cloud_is_sent_only_to_the_address_of_the_cloud() {
             ("ELYSIACTL_HEADER", "X-Key=s3cret"),
         ],
     ] {
-        let ended = run_with(&one, &typed, &variables).with(12);
+        let ended = run_with(&one, &typed, &variables).exits(Exit::Unauthorised);
         assert!(ended.stderr.contains("is not used with"), "{ended:#?}");
     }
     let heard = elsewhere.heard();
@@ -308,12 +310,12 @@ fn the_key_of_the_cloud_is_sent_only_to_the_address_of_the_cloud() {
         "col ls",
         &[("WCD_URL", &url), ("WCD_API_KEY", "of-one")],
     )
-    .with(0);
+    .succeeds();
 }
 
 #[test]
 fn a_url_that_may_contain_a_key_is_never_shown() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     for words in [
         "col ls --url http://h:1/?key=s3cret",
         "col ls --url http://h:1#s3cret",
@@ -322,7 +324,7 @@ fn a_url_that_may_contain_a_key_is_never_shown() {
         "col ls --grpc-url http://h:1/?key=s3cret",
         "col diff A B --target-url http://h:1/?key=s3cret",
     ] {
-        let ended = world.run(words).with(2);
+        let ended = world.run(words).exits(Exit::Usage);
         let said = format!("{}{}", ended.stdout, ended.stderr);
         assert!(!said.contains("s3cret"), "{said}");
     }
@@ -330,23 +332,23 @@ fn a_url_that_may_contain_a_key_is_never_shown() {
 
 #[test]
 fn commands_that_only_read_work_without_a_home_folder() {
-    let world = World::with(5);
+    let world = World::with_objects(5);
     for words in ["col ls", "col show Article", "health", "config show"] {
         let mut command = world.command(words);
         ["HOME", "XDG_STATE_HOME", "XDG_CONFIG_HOME"]
             .iter()
             .for_each(|name| remove(&mut command, name));
-        start(command).wait().with(0);
+        start(command).wait().succeeds();
     }
 }
 
 #[test]
 fn an_environment_variable_that_is_not_utf8_is_refused() {
     use std::os::unix::ffi::OsStrExt;
-    let world = World::with(5);
+    let world = World::with_objects(5);
     let mut command = world.command("col backup Article");
     command.env("ELYSIACTL_OUTPUT", std::ffi::OsStr::from_bytes(b"out\xff"));
-    let ended = start(command).wait().with(2);
+    let ended = start(command).wait().exits(Exit::Usage);
     assert!(ended.stderr.contains("`ELYSIACTL_OUTPUT`"), "{ended:#?}");
     assert!(!world.path().join("backups").exists());
 }

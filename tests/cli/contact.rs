@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-use support::program::World;
+use support::program::{Exit, World};
 
 /// Commands that only read give up within 5 s, and a job would retry for 15 minutes; the limit leaves time for a busy
 /// machine.
@@ -20,7 +20,7 @@ const READING_COMMANDS: [&str; 5] = [
 #[test]
 #[ignore = "thorough"]
 fn commands_that_only_read_report_a_missing_server_within_seconds() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = format!("http://{}", silent.local_addr().unwrap());
     // Nothing listens on port 1.
@@ -29,7 +29,7 @@ fn commands_that_only_read_report_a_missing_server_within_seconds() {
         let began = Instant::now();
         let started = READING_COMMANDS.map(|words| world.start(&format!("{words} --url {url}")));
         for running in started {
-            let ended = running.wait().with(5);
+            let ended = running.wait().exits(Exit::Exhausted);
             assert!(ended.stderr.contains(why), "{ended:#?}");
             assert!(ended.stderr.contains("--wait-for-server"), "{ended:#?}");
         }
@@ -48,26 +48,28 @@ fn a_job_waits_for_a_server_that_is_still_starting() {
         "health --wait-for-server 120s",
         "col rm Article --force --wait-for-server 120s",
     ] {
-        let world = World::with(3);
+        let world = World::with_objects(3);
         world.sandbox.refuse_connections(Duration::from_secs(3600));
         let running = world.start(words);
         running.says("cannot reach Weaviate");
         world.sandbox.refuse_connections(Duration::ZERO);
-        running.wait().with(0);
+        running.wait().succeeds();
     }
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_job_retries_for_the_whole_retry_period() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world.sandbox.refuse_connections(Duration::from_secs(3600));
     for (flags, least) in [
         ("--retry-for 3s", 3),
         ("--retry-for 1h --wait-for-server 2s", 2),
     ] {
         let began = Instant::now();
-        let ended = world.run(&format!("col backup Article {flags}")).with(5);
+        let ended = world
+            .run(&format!("col backup Article {flags}"))
+            .exits(Exit::Exhausted);
         let took = began.elapsed();
         assert!(took >= Duration::from_secs(least), "{flags}: {took:?}");
         assert!(ended.stderr.contains("cannot reach Weaviate"), "{ended:#?}");

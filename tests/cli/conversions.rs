@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Activity, Dumped, Settings, sample_id};
 use serde_json::{Value, json};
 use support::post;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const MOVE: &str = "col copy Old New --block-writes --switch-alias Current --drain 1ms --verify";
@@ -45,7 +45,7 @@ fn a_move_into_other_types_and_a_named_vector_switches_the_alias() {
     std::fs::write(world.at("patch.json"), patch.to_string()).unwrap();
     world
         .run(&format!("{MOVE} --schema-patch patch.json"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("New"), 1);
     assert_eq!(world.store().aliases()["Current"], "New");
 }
@@ -62,7 +62,7 @@ fn a_copy_leaves_out_expired_objects_and_counts_them() {
             &definition,
             &[ends(2001), ends(2002), ends(2999), json!({})],
         );
-        let ended = world.run(words).with(0);
+        let ended = world.run(words).succeeds();
         assert!(ended.stderr.contains("2 expired objects"), "{ended:#?}");
         assert!(!ended.stderr.contains("warning"), "{ended:#?}");
         assert_eq!(world.store().count("New"), 2);
@@ -85,11 +85,11 @@ fn assert_is_tenant(world: &World, collection: &str, tenant: &str) {
 #[test]
 #[ignore = "thorough"]
 fn collections_and_archives_become_tenants_also_after_a_kill() {
-    let world = World::with(120);
+    let world = World::with_objects(120);
     world.store().fill("Other", 50, 4, 2);
     for format in ["json", "parquet"] {
         let backup = format!("col backup Other -o {format} --format {format} --batch-size 10");
-        world.run(&backup).with(0);
+        world.run(&backup).succeeds();
     }
     for (words, collection, tenant) in [
         ("copy Article Shops --workers 4", "Article", "a"),
@@ -107,17 +107,17 @@ fn collections_and_archives_become_tenants_also_after_a_kill() {
     ] {
         let words =
             format!("col {words} --tenant-for-all {tenant} --force --verify --batch-size 10");
-        world.run(&format!("{words} --dry-run")).with(0);
+        world.run(&format!("{words} --dry-run")).succeeds();
         let killed = world.run_killed(&words, 3, BATCH, Moment::After);
         assert!(killed.signal.is_some(), "{killed:#?}");
         let job = world.unfinished().unwrap();
-        let ended = world.run(&format!("jobs resume {job}")).with(0);
+        let ended = world.run(&format!("jobs resume {job}")).succeeds();
         assert!(!ended.stderr.contains("added to"), "{ended:#?}");
         assert_is_tenant(&world, collection, tenant);
     }
     assert_eq!(world.store().count("Shops"), 270);
     let words = "col restore --from json latest --name New --tenant-for-all e --verify";
-    world.run(words).with(0);
+    world.run(words).succeeds();
     assert_eq!(world.store().tenants("New")["e"], Activity::Hot);
     assert_eq!(world.store().count("New"), 50);
 }
@@ -125,11 +125,11 @@ fn collections_and_archives_become_tenants_also_after_a_kill() {
 #[test]
 #[ignore = "thorough"]
 fn a_move_into_a_new_tenant_follows_every_change_and_leaves_other_tenants_alone() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     world.store().fill("Other", 20, 4, 2);
     world
         .run("col copy Other Shops --tenant-for-all other")
-        .with(0);
+        .succeeds();
     let store = world.store().clone();
     store.advance_clock(Duration::from_mins(10));
     world.at_request(1, ("PUT", "/v1/schema/Article/shards/"), move || {
@@ -140,7 +140,7 @@ fn a_move_into_a_new_tenant_follows_every_change_and_leaves_other_tenants_alone(
     });
     let words = "col copy Article Shops --tenant-for-all new --merge --force --block-writes --verify \
         --switch-alias Current --drain 1ms";
-    world.run(words).with(0);
+    world.run(words).succeeds();
     assert_eq!(world.store().count("Shops"), 69);
     assert_is_tenant(&world, "Article", "new");
     assert_is_tenant(&world, "Other", "other");
@@ -150,7 +150,7 @@ fn a_move_into_a_new_tenant_follows_every_change_and_leaves_other_tenants_alone(
     let kept = sample_id("Article", 3, 0);
     world.store().put("Article", "", kept, None);
     let again = "col copy Article Shops --tenant-for-all new --merge --force --catch-up";
-    world.run(again).with(3);
+    world.run(again).exits(Exit::Incomplete);
     assert!(world.store().object("Shops", "new", kept).is_some());
 }
 
@@ -158,7 +158,7 @@ fn a_move_into_a_new_tenant_follows_every_change_and_leaves_other_tenants_alone(
 fn objects_and_definitions_that_disagree_about_tenants_are_refused_before_any_write() {
     let world = crate::blocked::with_tenants();
     world.store().fill("Plain", 5, 4, 1);
-    world.run("col backup Article -o out").with(0);
+    world.run("col backup Article -o out").succeeds();
     for (name, is_enabled) in [("on.json", true), ("off.json", false)] {
         let patch = json!({"multiTenancyConfig": {"enabled": is_enabled}});
         std::fs::write(world.at(name), patch.to_string()).unwrap();
@@ -166,19 +166,31 @@ fn objects_and_definitions_that_disagree_about_tenants_are_refused_before_any_wr
     for (words, code, message) in [
         (
             "copy Plain New --schema-patch on.json",
-            14,
+            Exit::Incompatible,
             "--tenant-for-all",
         ),
-        ("copy Article New --schema-patch off.json", 14, "no tenants"),
-        ("copy Plain New --tenant-for-all a/b", 2, "not a valid"),
-        ("copy Article New --tenant-for-all a", 2, "has tenants"),
+        (
+            "copy Article New --schema-patch off.json",
+            Exit::Incompatible,
+            "no tenants",
+        ),
+        (
+            "copy Plain New --tenant-for-all a/b",
+            Exit::Usage,
+            "not a valid",
+        ),
+        (
+            "copy Article New --tenant-for-all a",
+            Exit::Usage,
+            "has tenants",
+        ),
         (
             "restore --from out latest --name New --tenant-for-all a",
-            2,
+            Exit::Usage,
             "has tenants",
         ),
     ] {
-        let ended = world.run(&format!("col {words}")).with(code);
+        let ended = world.run(&format!("col {words}")).exits(code);
         assert!(ended.stderr.contains(message), "{ended:#?}");
     }
     assert_eq!(world.writes(), [""; 0]);

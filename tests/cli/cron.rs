@@ -10,7 +10,7 @@ use support::program::{Ended, World, start};
 fn shell(world: &World, line: &str) -> Ended {
     let mut command = world.command_of("/bin/sh");
     command.env("PATH", "/usr/bin:/bin").args(["-c", line]);
-    start(command).wait().with(0)
+    start(command).wait().succeeds()
 }
 
 /// Puts the program at `v1/elysiactl`, behind the links `current` and `bin/elysiactl`.
@@ -46,7 +46,7 @@ fn run_as_cron(init: &Ended) {
 #[test]
 #[ignore = "thorough"]
 fn the_line_keeps_the_links_by_which_the_program_was_started() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     install(&world);
     for (typed, kept) in [
         ("PATH=/nowhere:$HOME/bin elysiactl", "bin/elysiactl"),
@@ -91,7 +91,7 @@ fn the_line_finds_the_programs_of_key_commands_and_hooks() {
 
 #[test]
 fn the_line_carries_certificates_and_proxies_but_no_password() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     install(&world);
     let authority = include_str!("certificates/authority.pem");
     std::fs::write(world.at("own.pem"), authority).unwrap();

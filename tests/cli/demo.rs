@@ -5,7 +5,7 @@ use support::program::World;
 #[test]
 #[ignore = "thorough"]
 fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     // A debug build takes this number by default.
     let objects = if cfg!(debug_assertions) {
         ""
@@ -15,7 +15,7 @@ fn the_demonstration_kills_a_backup_resumes_it_and_compares_the_result() {
     // Any request that followed this variable would be refused.
     let proxy = [("ALL_PROXY", "socks5://127.0.0.1:1")];
     let words = format!("demo {objects} --keep kept --color never");
-    let ended = crate::proxies::run_with(&world, &words, &proxy).with(0);
+    let ended = crate::proxies::run_with(&world, &words, &proxy).succeeds();
     let said = |words: &str| ended.stdout.matches(words).count();
     assert_eq!(said("killed (SIGKILL)"), 2, "{}", ended.stdout);
     assert_eq!(said("resumed and complete"), 2, "{}", ended.stdout);

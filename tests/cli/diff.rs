@@ -1,7 +1,7 @@
 //! `col diff` and `col verify --live` on the command line: output and exit codes.
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
-use support::program::World;
+use support::program::{Exit, World};
 
 fn changed(world: &World) -> World {
     let other = World::like(&world.store().snapshot());
@@ -11,13 +11,13 @@ fn changed(world: &World) -> World {
 
 #[test]
 fn a_collection_equals_its_archive_and_quiet_prints_nothing() {
-    let world = World::with(120);
-    let path = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(120);
+    let path = world.run("col backup Article -o out").succeeds().path();
     let words = format!("col diff Article {}", world.at(&path.display().to_string()));
-    let ended = world.run(&words).with(0);
+    let ended = world.run(&words).succeeds();
     assert!(ended.stdout.contains("identical"), "{ended:#?}");
     assert!(ended.stdout.contains("120"), "{ended:#?}");
-    let quiet = world.run(&format!("{words} -q")).with(0);
+    let quiet = world.run(&format!("{words} -q")).succeeds();
     assert_eq!((quiet.stdout.as_str(), quiet.stderr.as_str()), ("", ""));
     // The comparison has created no job that could be resumed; the only one is the backup.
     assert_eq!(world.jobs().len(), 1);
@@ -25,13 +25,13 @@ fn a_collection_equals_its_archive_and_quiet_prints_nothing() {
 
 #[test]
 fn differences_are_json_lines_and_the_last_line_is_the_summary() {
-    let world = World::with(120);
+    let world = World::with_objects(120);
     let other = changed(&world);
     let words = format!(
         "col diff Article Article --target-url {} --limit 1 --json",
         other.sandbox.url()
     );
-    let lines = world.run(&words).with(13).json();
+    let lines = world.run(&words).exits(Exit::Difference).json();
     let of = |kind: &str| lines.iter().filter(|line| line["type"] == kind).count();
     assert_eq!((of("difference"), of("comparison")), (1, 1), "{lines:#?}");
     let found = lines.iter().find(|line| line["type"] == "difference");
@@ -48,13 +48,13 @@ fn differences_are_json_lines_and_the_last_line_is_the_summary() {
 
 #[test]
 fn differences_are_listed_by_id() {
-    let world = World::with(120);
+    let world = World::with_objects(120);
     let other = changed(&world);
     let words = format!(
         "col diff Article Article --target-url {}",
         other.sandbox.url()
     );
-    let ended = world.run(&words).with(13);
+    let ended = world.run(&words).exits(Exit::Difference);
     let extra = ended
         .stdout
         .lines()
@@ -102,55 +102,57 @@ fn each_side_uses_the_key_of_its_own_server() {
 
 #[test]
 fn invalid_sides_are_refused_and_missing_ones_are_not_found() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     for (words, code) in [
-        ("col diff Article Nine", 10),
-        ("col diff Article ./nine.json", 10),
-        ("col diff Article nine.json", 2),
-        ("col diff Article sftp://host/a", 2),
+        ("col diff Article Nine", Exit::NotFound),
+        ("col diff Article ./nine.json", Exit::NotFound),
+        ("col diff Article nine.json", Exit::Usage),
+        ("col diff Article sftp://host/a", Exit::Usage),
         (
             "col diff Article ./a.json --target-url http://localhost:1",
-            2,
+            Exit::Usage,
         ),
-        ("col diff Article nobody:Article", 2),
-        ("col diff Article", 2),
+        ("col diff Article nobody:Article", Exit::Usage),
+        ("col diff Article", Exit::Usage),
     ] {
-        world.run(words).with(code);
+        world.run(words).exits(code);
     }
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_verification_against_the_live_collection_exits_0_or_13() {
-    let world = World::with(120);
+    let world = World::with_objects(120);
     let path = world
         .run("col backup Article -o out --verify")
-        .with(0)
+        .succeeds()
         .path();
     let path = world.at(&path.display().to_string());
-    let ended = world.run(&format!("col verify {path} --live")).with(0);
+    let ended = world.run(&format!("col verify {path} --live")).succeeds();
     assert!(
         ended.stdout.contains("complete") && ended.stdout.contains("identical"),
         "{ended:#?}"
     );
     world
         .run(&format!("col restore {path} --name Copy --verify"))
-        .with(0);
-    world.run(&format!("col verify {path} --live Copy")).with(0);
+        .succeeds();
+    world
+        .run(&format!("col verify {path} --live Copy"))
+        .succeeds();
     world.store().fill("Copy", 1, 4, 77);
     let ended = world
         .run(&format!("col verify {path} --live Copy"))
-        .with(13);
+        .exits(Exit::Difference);
     assert!(ended.stdout.contains("objects only in B"), "{ended:#?}");
     world
         .run(&format!("col verify {path} --live Nine"))
-        .with(10);
+        .exits(Exit::NotFound);
 }
 
 #[test]
 fn a_verification_gives_up_after_retry_for() {
-    let world = World::with(20);
-    let path = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(20);
+    let path = world.run("col backup Article -o out").succeeds().path();
     let path = world.at(&path.display().to_string());
     world.sandbox.faults().add(Rule::new(
         "GET",
@@ -159,16 +161,16 @@ fn a_verification_gives_up_after_retry_for() {
         Fault::ResetBefore,
     ));
     let words = format!("col verify {path} --live --retry-for 1ms");
-    world.run(&words).with(5);
+    world.run(&words).exits(Exit::Exhausted);
     let ended = world
         .run(&format!("col verify {path} --retry-for 1ms"))
-        .with(2);
+        .exits(Exit::Usage);
     assert!(ended.stderr.contains("--live"), "{ended:#?}");
 }
 
 /// Two servers with different data, and the profiles `one` and `other` for them.
 fn profiled() -> (World, World) {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let other = changed(&world);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
@@ -197,22 +199,34 @@ fn a_profile_before_a_collection_selects_its_server_whatever_url_contains() {
     let url = world.sandbox.url();
     let url_of_other = other.sandbox.url();
     for (words, code) in [
-        (format!("col diff Article other:Article --url {url}"), 13),
-        (format!("col diff other:Article Article --url {url}"), 13),
-        (format!("col diff one:Article Article --url {url}"), 0),
+        (
+            format!("col diff Article other:Article --url {url}"),
+            Exit::Difference,
+        ),
+        (
+            format!("col diff other:Article Article --url {url}"),
+            Exit::Difference,
+        ),
+        (
+            format!("col diff one:Article Article --url {url}"),
+            Exit::Done,
+        ),
         (
             format!("col diff Article other:Article --url {url_of_other}"),
-            0,
+            Exit::Done,
         ),
-        (format!("col diff Article Article --url {url}"), 0),
+        (format!("col diff Article Article --url {url}"), Exit::Done),
         (
             format!("col diff one:Article Article --target-url {url_of_other}"),
-            13,
+            Exit::Difference,
         ),
-        ("col diff one:Article other:Article".to_owned(), 13),
+        (
+            "col diff one:Article other:Article".to_owned(),
+            Exit::Difference,
+        ),
     ] {
         let ended = diff_without_environment(&world, &words);
-        assert_eq!(ended.code, Some(code), "{words}: {ended:#?}");
+        assert_eq!(ended.code, Some(code.code()), "{words}: {ended:#?}");
     }
 }
 
@@ -220,9 +234,13 @@ fn a_profile_before_a_collection_selects_its_server_whatever_url_contains() {
 fn the_environment_applies_only_to_sides_without_a_profile() {
     let (world, _other) = profiled();
     // `WEAVIATE_URL` is the first server.
-    world.run("col diff Article other:Article").with(13);
-    world.run("col diff other:Article Article").with(13);
-    world.run("col diff one:Article Article").with(0);
+    world
+        .run("col diff Article other:Article")
+        .exits(Exit::Difference);
+    world
+        .run("col diff other:Article Article")
+        .exits(Exit::Difference);
+    world.run("col diff one:Article Article").succeeds();
 }
 
 #[test]
@@ -251,7 +269,7 @@ fn an_ambiguous_server_is_refused_with_both_interpretations() {
             "profile `nowhere` has no `url`",
         ),
     ] {
-        let ended = diff_without_environment(&world, &words).with(2);
+        let ended = diff_without_environment(&world, &words).exits(Exit::Usage);
         assert!(ended.stderr.contains(said), "{words}: {ended:#?}");
     }
     assert!(other.sandbox.requests().is_empty() && world.sandbox.requests().is_empty());
@@ -263,7 +281,7 @@ fn the_plan_of_a_comparison_shows_both_addresses_and_their_origins() {
     let url = world.sandbox.url();
     let url_of_other = other.sandbox.url();
     let words = format!("col diff Article other:Article --url {url} -v");
-    let ended = diff_without_environment(&world, &words).with(13);
+    let ended = diff_without_environment(&world, &words).exits(Exit::Difference);
     for said in [
         format!("`Article` at {url}"),
         "flag --url".to_owned(),

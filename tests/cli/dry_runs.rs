@@ -7,19 +7,19 @@ use std::net::TcpStream;
 use elysiactl::sandbox::{Activity, Settings};
 use serde_json::{Value, json};
 use support::program::words::named;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::plans::plan;
 
 /// Requires that the dry run changes nothing and ends like the real run; returns the plan and the error.
 #[track_caller]
-fn refused(world: &World, words: &str, code: i32) -> (String, String) {
+fn refused(world: &World, words: &str, code: Exit) -> (String, String) {
     let writes = world.writes();
     let jobs = world.jobs();
-    let ended = world.run(&format!("{words} --dry-run")).with(code);
+    let ended = world.run(&format!("{words} --dry-run")).exits(code);
     assert_eq!(world.writes(), writes, "`{words}` changed something");
     assert_eq!(world.jobs(), jobs, "`{words}` touched a job");
-    let real = world.run(words).with(code);
+    let real = world.run(words).exits(code);
     let of = |text: &str| text[text.find("error: ").unwrap()..].to_owned();
     let dry = of(&ended.stderr);
     let real = of(&real.stderr);
@@ -77,10 +77,14 @@ fn rented() -> World {
 
 #[test]
 fn the_dry_run_of_a_restore_into_an_existing_collection_ends_like_the_real_run() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let archive = archive.display();
-    let (plan, error) = refused(&world, &format!("col restore {archive}"), 7);
+    let (plan, error) = refused(
+        &world,
+        &format!("col restore {archive}"),
+        Exit::TargetRefused,
+    );
     assert!(plan.contains("exists              yes\n"), "{plan}");
     assert!(!plan.contains("the collection is new"), "{plan}");
     assert!(
@@ -98,7 +102,11 @@ fn the_dry_run_of_a_restore_into_an_existing_collection_ends_like_the_real_run()
         "/v1/aliases",
         &json!({"alias": "Other", "class": "Article"}),
     );
-    let (plan, _) = refused(&world, &format!("col restore {archive} --name Other"), 7);
+    let (plan, _) = refused(
+        &world,
+        &format!("col restore {archive} --name Other"),
+        Exit::TargetRefused,
+    );
     assert!(
         plan.contains("exists              no, but an alias has this name\n"),
         "{plan}"
@@ -108,8 +116,8 @@ fn the_dry_run_of_a_restore_into_an_existing_collection_ends_like_the_real_run()
 
 #[test]
 fn the_dry_run_of_a_merge_counts_new_equal_and_different_objects() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let merge = format!("col restore {} --merge", archive.display());
     let says = |words: &str| {
         let plan = plan(&world, &merge);
@@ -131,27 +139,27 @@ fn the_dry_run_of_a_merge_counts_new_equal_and_different_objects() {
 
 #[test]
 fn the_dry_run_of_a_merge_into_another_definition_ends_like_the_real_run() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     world
         .store()
         .create(&json!({"class": "Other", "vectorizer": "none", "properties": []}))
         .unwrap();
     let words = format!("col restore {} --merge --name Other", archive.display());
-    let (_, error) = refused(&world, &words, 14);
+    let (_, error) = refused(&world, &words, Exit::Incompatible);
     assert!(
         error.contains("lacks properties of the archive: `title` (text)"),
         "{error}"
     );
     world
         .run(&format!("{words} --force-schema --dry-run"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 fn the_dry_run_of_a_merge_of_vectors_of_another_length_ends_like_the_real_run() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let mut definition = world.store().definition("Article").unwrap();
     definition["class"] = json!("Other");
     world.store().create(&definition).unwrap();
@@ -161,7 +169,7 @@ fn the_dry_run_of_a_merge_of_vectors_of_another_length_ends_like_the_real_run() 
         "col restore {} --merge --force --name Other",
         archive.display()
     );
-    let (_, error) = refused(&world, &words, 14);
+    let (_, error) = refused(&world, &words, Exit::Incompatible);
     assert!(
         error.contains("no object matches the vector dimensions"),
         "{error}"
@@ -180,23 +188,25 @@ fn the_dry_run_of_a_restore_that_would_compute_vectors_ends_like_the_real_run() 
     });
     std::fs::write(world.at("costly.json"), document.to_string()).unwrap();
     let words = "col restore costly.json --name Copy";
-    let ended = world.run(&format!("{words} --dry-run")).with(15);
+    let ended = world
+        .run(&format!("{words} --dry-run"))
+        .exits(Exit::Declined);
     assert!(ended.stderr.contains("vectors of 1 object\n"), "{ended:#?}");
-    world.run(words).with(15);
+    world.run(words).exits(Exit::Declined);
     world
         .run(&format!("{words} --revectorize --dry-run"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 fn the_dry_run_of_a_merge_into_inactive_tenants_ends_like_the_real_run() {
     let world = rented();
-    let archive = world.run("col backup Rented -o out").with(0).path();
+    let archive = world.run("col backup Rented -o out").succeeds().path();
     world.store().set_activity("Rented", "a", Activity::Cold);
     let words = format!("col restore {} --merge --force", archive.display());
-    let shown = world.run(&format!("{words} --dry-run")).with(0);
+    let shown = world.run(&format!("{words} --dry-run")).succeeds();
     assert!(shown.stdout.contains("deactivated afterwards: a"));
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     let plan = plan(&world, &format!("{words} --tenant b"));
     assert!(plan.contains("equal: 7"), "{plan}");
     assert_eq!(world.store().tenants("Rented")["a"], Activity::Cold);
@@ -206,7 +216,7 @@ fn the_dry_run_of_a_merge_into_inactive_tenants_ends_like_the_real_run() {
 #[ignore = "thorough"]
 fn the_plan_of_a_restore_lists_the_tenants_that_it_creates() {
     let world = rented();
-    let whole = world.run("col backup Rented -o whole").with(0).path();
+    let whole = world.run("col backup Rented -o whole").succeeds().path();
     let says = |words: &str, tenants: &str| {
         let plan = plan(&world, words);
         assert!(
@@ -224,27 +234,31 @@ fn the_plan_of_a_restore_lists_the_tenants_that_it_creates() {
     assert!(plan.contains("objects             7\n"), "{plan}");
     let part = world
         .run("col backup Rented -o part --tenant a*")
-        .with(0)
+        .succeeds()
         .path();
     let copy = format!("col restore {} --name Copy", part.display());
     says(
         &copy,
         "1 (the collection had 2 other tenants, which are not part of the backup)",
     );
-    refused(&world, &format!("{copy} --tenant b"), 10);
+    refused(&world, &format!("{copy} --tenant b"), Exit::NotFound);
     assert_eq!(
         says("col backup Rented -o out --tenant a*", "1 of 3")
             .matches("exists")
             .count(),
         1
     );
-    refused(&world, "col backup Rented -o out --tenant x*", 10);
+    refused(
+        &world,
+        "col backup Rented -o out --tenant x*",
+        Exit::NotFound,
+    );
 }
 
 #[test]
 fn an_empty_list_of_tenants_does_not_mean_all_tenants() {
     let world = rented();
-    let archive = world.run("col backup Rented -o first").with(0).path();
+    let archive = world.run("col backup Rented -o first").succeeds().path();
     std::fs::write(world.at("none"), "# nobody\n\n").unwrap();
     for list in ["", ",", "@none"] {
         for words in [
@@ -252,7 +266,9 @@ fn an_empty_list_of_tenants_does_not_mean_all_tenants() {
             format!("col restore {} --name Copy", archive.display()),
             "col clear Rented --force".to_owned(),
         ] {
-            let ended = world.run(&format!("{words} --tenant={list}")).with(2);
+            let ended = world
+                .run(&format!("{words} --tenant={list}"))
+                .exits(Exit::Usage);
             assert!(ended.stderr.contains("--tenant is empty"), "{ended:#?}");
         }
     }
@@ -263,15 +279,15 @@ fn an_empty_list_of_tenants_does_not_mean_all_tenants() {
 #[test]
 #[ignore = "thorough"]
 fn a_dry_run_ends_with_8_if_an_unfinished_job_exists() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let killed = |words: &str, kind: (&str, &str), number: u64| {
         let ended = world.run_killed(words, number, kind, Moment::Before);
         assert_eq!(ended.signal, Some(9), "{ended:#?}");
-        let (_, error) = refused(&world, words, 8);
+        let (_, error) = refused(&world, words, Exit::Mismatch);
         assert!(error.contains("hint: pass --resume"), "{error}");
         plan(&world, &format!("{words} --resume"));
         plan(&world, &format!("{words} --restart"));
-        world.run(&format!("{words} --resume")).with(0).stdout
+        world.run(&format!("{words} --resume")).succeeds().stdout
     };
     let archive = killed(
         "col backup Article -o out --batch-size 40 --workers 1",
@@ -292,22 +308,30 @@ fn a_dry_run_ends_with_8_if_an_unfinished_job_exists() {
 
 #[test]
 fn the_dry_run_of_a_backup_to_a_read_only_folder_ends_like_the_real_run() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     std::fs::write(world.at("file"), "").unwrap();
-    refused(&world, "col backup Article -o file", 7);
-    refused(&world, "col backup Article -o file/below", 7);
+    refused(&world, "col backup Article -o file", Exit::TargetRefused);
+    refused(
+        &world,
+        "col backup Article -o file/below",
+        Exit::TargetRefused,
+    );
     plan(&world, "col backup Article -o new/below");
     assert!(!world.path().join("new").exists());
 }
 
 #[test]
 fn the_dry_run_of_a_restore_into_a_definition_that_lacks_a_property_ends_like_the_real_run() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let properties = json!({"properties": [{"name": "title", "dataType": ["text"]}]});
     std::fs::write(world.at("patch.json"), properties.to_string()).unwrap();
     let restore = format!("col restore {} --name Copy", archive.display());
-    let (_, error) = refused(&world, &format!("{restore} --schema-patch patch.json"), 14);
+    let (_, error) = refused(
+        &world,
+        &format!("{restore} --schema-patch patch.json"),
+        Exit::Incompatible,
+    );
     assert!(
         error.contains("objects have the property `body`"),
         "{error}"

@@ -478,14 +478,14 @@ fn archives() -> World {
     let world = World::over(Settings::default(), data());
     world
         .run("col backup --all --activate-tenants -o in")
-        .with(0);
+        .succeeds();
     std::fs::create_dir(world.at("keys")).unwrap();
-    world.run("key new keys/index").with(0);
-    let public = world.run("key new keys/private").with(0).stdout;
+    world.run("key new keys/index").succeeds();
+    let public = world.run("key new keys/private").succeeds().stdout;
     std::fs::write(world.at("keys/public"), public).unwrap();
     world
         .run("col backup Article -o keys --encrypt-to @keys/public")
-        .with(0);
+        .succeeds();
     world
 }
 

@@ -27,7 +27,7 @@ const ROWS: [Row; 19] = [
     Row {
         code: 0,
         how: "a backup",
-        reach: || run(World::with(230), BACKUP),
+        reach: || run(World::with_objects(230), BACKUP),
         says: "done: backup of `Article`: 230 objects, * kB, *\n",
     },
     Row {
@@ -35,7 +35,7 @@ const ROWS: [Row; 19] = [
         how: "a state directory that cannot be made",
         reach: || {
             run(
-                World::with(3),
+                World::with_objects(3),
                 "col backup Article --state-dir /dev/null/state",
             )
         },
@@ -70,7 +70,7 @@ const ROWS: [Row; 19] = [
         how: "a server that is not there",
         reach: || {
             let words = "col backup Article --retry-for 1ms --url http://127.0.0.1:1";
-            let (world, ended) = run(World::with(3), words);
+            let (world, ended) = run(World::with_objects(3), words);
             assert_eq!(world.jobs().len(), 0, "no job was begun");
             (world, ended)
         },
@@ -120,7 +120,7 @@ const ROWS: [Row; 19] = [
     Row {
         code: 10,
         how: "a job that does not exist",
-        reach: || run(World::with(0), "jobs show ffffffff"),
+        reach: || run(World::with_objects(0), "jobs show ffffffff"),
         says: "error: there is no job `ffffffff`\n  hint: run `elysiactl jobs ls --state-dir STATE` for a list of jobs\n",
     },
     Row {
@@ -205,21 +205,21 @@ fn run(world: World, words: &str) -> (World, Ended) {
 }
 
 fn killed() -> World {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let ended = world.run_killed(BACKUP, 1, PAGES, Moment::Before);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     world
 }
 
 fn unreadable_object() -> (World, Ended) {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let id = world.store().dump("Article")[7].id;
     world.sandbox.faults().make_unreadable(id);
     run(world, BACKUP)
 }
 
 fn signalled(signal: Signal, times: usize) -> (World, Ended) {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let running = if times == 1 {
         world.start_held(&format!("{BACKUP} --grace 50ms"), 1, PAGES)
     } else {
@@ -235,7 +235,7 @@ fn signalled(signal: Signal, times: usize) -> (World, Ended) {
 }
 
 fn server_gone() -> (World, Ended) {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let gone = When::Nth(1..=u64::MAX);
     let rule = Rule::new(PAGES.0, PAGES.1, gone, Fault::ResetBefore);
     world.sandbox.faults().add(rule);
@@ -243,7 +243,7 @@ fn server_gone() -> (World, Ended) {
 }
 
 fn source_dropped() -> (World, Ended) {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let store = world.store().clone();
     let nothing = Store::new().snapshot();
     world.at_request(1, PAGES, move || store.restore(&nothing));
@@ -253,8 +253,11 @@ fn source_dropped() -> (World, Ended) {
 }
 
 fn target_dropped() -> (World, Ended) {
-    let world = World::with(230);
-    let archive = world.run("col backup Article -o first").with(0).path();
+    let world = World::with_objects(230);
+    let archive = world
+        .run("col backup Article -o first")
+        .exits_with_code(0)
+        .path();
     let store = world.store().clone();
     let nothing = Store::new().snapshot();
     world.at_request(1, BATCHES, move || store.restore(&nothing));
@@ -274,7 +277,7 @@ fn journal_gone() -> (World, Ended) {
 }
 
 fn at_work() -> (World, Ended) {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let _running = world.start_held(BACKUP, 1, PAGES);
     let ended = world.run(&format!("{BACKUP} --resume"));
     (world, ended)
@@ -290,8 +293,13 @@ fn wrong_key() -> (World, Ended) {
 }
 
 fn flipped_bit() -> (World, Ended) {
-    let world = World::with(230);
-    let path = world.at(&world.run(BACKUP).with(0).path().display().to_string());
+    let world = World::with_objects(230);
+    let path = world.at(&world
+        .run(BACKUP)
+        .exits_with_code(0)
+        .path()
+        .display()
+        .to_string());
     let mut bytes = std::fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -300,21 +308,21 @@ fn flipped_bit() -> (World, Ended) {
 }
 
 fn newer_version() -> (World, Ended) {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let document = r#"{"metadata":{"version":"2.0","collection":"A","sealed":true},"schema":{"class":"A"},"objects":[]}"#;
     std::fs::write(world.at("future.json"), document).unwrap();
     run(world, "col verify future.json")
 }
 
 fn another_answer() -> (World, Ended) {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let ended = answered(&world, "col clear Article", "article\n");
     (world, ended)
 }
 
 fn done_already() -> (World, Ended) {
-    let world = World::with(3);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup Article").exits_with_code(0);
     let job = world.jobs()[0].job.clone();
     run(world, &format!("jobs cancel {job}"))
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 fn id(number: u32) -> String {
     format!("00000000-0000-4000-8000-{number:012}")
@@ -48,7 +48,7 @@ fn a_definition_of_the_python_client_keeps_its_distance() {
             ("d.json", definition.to_string()),
             ("a.json", document.to_string()),
         ]);
-        world.run(line).with(0);
+        world.run(line).succeeds();
         let made = world.store().definition("Herb").unwrap();
         assert_eq!(
             made["vectorConfig"]["default"]["vectorIndexConfig"]["distance"],
@@ -64,7 +64,7 @@ fn a_setting_that_the_server_drops_is_no_success() {
     let world = world_with(&[("d.json", definition.to_string())]);
     world
         .run("col create d.json")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("/vectorIndexConfig/metric");
 }
 
@@ -89,13 +89,13 @@ fn the_class_of_objects_counts_before_the_name_of_their_list() {
         (
             json!({"herbs": [moss, fern], "grasses": [reed]}),
             2,
-            0,
+            Exit::Done,
             "left out: `Grass`",
         ),
         (
             json!({"objects": [moss], "deleted": [fern]}),
             1,
-            3,
+            Exit::Incomplete,
             "not restored: `deleted`",
         ),
     ] {
@@ -105,7 +105,7 @@ fn the_class_of_objects_counts_before_the_name_of_their_list() {
         ]);
         world
             .run("col restore a.json --schema s.json --name Herb")
-            .with(code)
+            .exits(code)
             .assert_says(words);
         assert_eq!(ids(&world, "Herb"), [id(1), id(2)][..restored]);
     }
@@ -136,7 +136,7 @@ fn a_document_with_several_collections_is_restored_whole() {
             ("s.json", schema.to_string()),
         ]);
         let line = format!("col restore a.json {flags} --verify --batch-size 1 --workers 1");
-        world.run(&line).with(0);
+        world.run(&line).succeeds();
         world.run_killed(
             &format!("{line} --name-suffix 2"),
             3,
@@ -145,7 +145,7 @@ fn a_document_with_several_collections_is_restored_whole() {
         );
         world
             .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-            .with(0);
+            .succeeds();
         for suffix in ["", "2"] {
             assert_eq!(ids(&world, &format!("Herb{suffix}")), [id(1), id(2)]);
             assert_eq!(ids(&world, &format!("Grass{suffix}")), [id(3)]);
@@ -157,8 +157,8 @@ fn a_document_with_several_collections_is_restored_whole() {
 fn an_object_without_a_known_collection_is_not_passed_over() {
     let ([moss, mut fern, reed], schema) = plants();
     for (class, code, words) in [
-        (json!("Tree"), 3, "`Tree` (1)"),
-        (Value::Null, 14, "several collections"),
+        (json!("Tree"), Exit::Incomplete, "`Tree` (1)"),
+        (Value::Null, Exit::Incompatible, "several collections"),
     ] {
         fern["class"] = class;
         let world = world_with(&[(
@@ -167,7 +167,7 @@ fn an_object_without_a_known_collection_is_not_passed_over() {
         )]);
         world
             .run("col restore a.json")
-            .with(code)
+            .exits(code)
             .assert_says(words);
     }
 }
@@ -189,7 +189,7 @@ fn a_vector_that_is_given_twice_is_stored_once() {
             ]);
             world
                 .run("col restore a.json --schema s.json --flat --verify")
-                .with(code);
+                .exits_with_code(code);
             (code == 0).then(|| world.store().dump("Herb"))
         });
         assert!(stored[0] == stored[1] && stored[0] == stored[2]);
@@ -209,7 +209,7 @@ fn the_data_folder_of_a_server_is_named() {
     for command in ["restore", "verify"] {
         world
             .run(&format!("col {command} ./data"))
-            .with(14)
+            .exits(Exit::Incompatible)
             .assert_says("the data folder of a Weaviate server");
     }
 }
@@ -217,10 +217,14 @@ fn the_data_folder_of_a_server_is_named() {
 #[test]
 fn tables_in_subfolders_beside_metadata_are_restored() {
     for (metadata, second, code) in [
-        ("set/metadata.json", "set/b/c/1.csv", 0),
-        ("set/VDF_META.json", "set/a/2.csv", 0),
-        ("set/README.md", "set/old/objects/1.csv", 14),
-        ("set/README.md", "set/a/_delta_log/1.csv", 14),
+        ("set/metadata.json", "set/b/c/1.csv", Exit::Done),
+        ("set/VDF_META.json", "set/a/2.csv", Exit::Done),
+        ("set/README.md", "set/old/objects/1.csv", Exit::Incompatible),
+        (
+            "set/README.md",
+            "set/a/_delta_log/1.csv",
+            Exit::Incompatible,
+        ),
     ] {
         let table = |number| format!("id,size\n{},{number}\n", id(number));
         let world = world_with(&[
@@ -234,8 +238,8 @@ fn tables_in_subfolders_beside_metadata_are_restored() {
         ]);
         world
             .run("col restore ./set --schema s.json --verify")
-            .with(code);
-        if code == 0 {
+            .exits(code);
+        if code == Exit::Done {
             assert_eq!(ids(&world, "Herb"), [id(1), id(2)]);
         }
     }
@@ -254,7 +258,7 @@ fn cells_that_are_read_as_empty_are_counted() {
             ("s.json", class("Herb", data_type).to_string()),
         ]);
         for flags in ["--schema s.json", "--name Herb --merge --force"] {
-            let ended = world.run(&format!("col restore a.csv {flags}")).with(0);
+            let ended = world.run(&format!("col restore a.csv {flags}")).succeeds();
             let is_noted = ended
                 .stderr
                 .contains("2 cells read as empty, such as `n/a` in line 3: `size` (2)");

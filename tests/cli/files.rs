@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use elysiactl::sandbox::sample_definition;
 use jiff::Timestamp;
 use serde_json::Value;
-use support::program::World;
+use support::program::{Exit, World};
 use support::sample;
 
 fn document(world: &World, path: &std::path::Path) -> Value {
@@ -23,13 +23,13 @@ fn collections_with_names_as_long_as_the_server_allows_are_backed_up_and_restore
     for (length, variants) in sample::table(3, [180, 181, 210, 230, 255], variants) {
         for flags in variants {
             let name = format!("N{}", "n".repeat(length - 1));
-            let world = World::with(0);
+            let world = World::with_objects(0);
             world.store().create(&sample_definition(&name)).unwrap();
             world.store().fill(&name, 25, 4, 1);
             let words = format!("col backup {name} -o out {flags} --verify");
-            let path = world.run(&words).with(0).path();
+            let path = world.run(&words).succeeds().path();
             let restored = world.run(&format!("col restore {} --name Copy", path.display()));
-            restored.with(0);
+            restored.succeeds();
             if flags != "--schema-only" {
                 world.assert_equal(&name, "Copy");
             }
@@ -43,7 +43,7 @@ fn collections_with_names_as_long_as_the_server_allows_are_backed_up_and_restore
 #[test]
 fn an_interrupted_backup_of_a_long_name_is_resumed() {
     let name = format!("N{}", "n".repeat(254));
-    let world = World::with(0);
+    let world = World::with_objects(0);
     world.store().create(&sample_definition(&name)).unwrap();
     world.store().fill(&name, 230, 4, 1);
     let words = format!("col backup {name} -o out --batch-size 40 --workers 1");
@@ -51,13 +51,13 @@ fn an_interrupted_backup_of_a_long_name_is_resumed() {
     let moment = support::program::Moment::Before;
     world.run_killed(&words, 3, ("GET", &pages), moment);
     assert!(world.unfinished().is_some());
-    world.run(&format!("{words} --resume")).with(0);
+    world.run(&format!("{words} --resume")).succeeds();
     assert_eq!(world.hidden("out"), Vec::<String>::new());
 }
 
 #[test]
 fn archives_of_the_same_second_are_numbered_and_have_true_times() {
-    let world = World::with(25);
+    let world = World::with_objects(25);
     std::fs::create_dir(world.path().join("out")).unwrap();
     let now = Timestamp::now();
     // Takes every name that the backup could have, because the second in which it starts is unknown.
@@ -68,7 +68,7 @@ fn archives_of_the_same_second_are_numbered_and_have_true_times() {
     }
     let mut names = Vec::new();
     for number in [2, 3] {
-        let path = world.run("col backup Article -o out").with(0).path();
+        let path = world.run("col backup Article -o out").succeeds().path();
         let metadata = document(&world, &path)["metadata"].clone();
         let started = time(&metadata["started"]);
         let finished = time(&metadata["finished"]);
@@ -91,7 +91,7 @@ fn archives_of_the_same_second_are_numbered_and_have_true_times() {
 
 #[test]
 fn an_archive_follows_the_highest_number_of_its_second_in_any_format() {
-    let world = World::with(5);
+    let world = World::with_objects(5);
     std::fs::create_dir(world.path().join("out")).unwrap();
     let now = Timestamp::now();
     // Every second in which the backup could start has an archive of another format, and no lower numbers.
@@ -100,7 +100,7 @@ fn an_archive_follows_the_highest_number_of_its_second_in_any_format() {
         let name = format!("Article_full_{}_3.json.gz", time.strftime("%Y%m%d_%H%M%S"));
         std::fs::write(world.path().join("out").join(name), "").unwrap();
     }
-    let path = world.run("col backup Article -o out").with(0).path();
+    let path = world.run("col backup Article -o out").succeeds().path();
     assert!(path.to_string_lossy().ends_with("_4.json"), "{path:?}");
 }
 
@@ -114,9 +114,9 @@ fn the_header_has_the_batch_size_and_no_padding() {
         (25, "--batch-size 40", 40),
         (0, "", 100),
     ] {
-        let world = World::with(objects);
+        let world = World::with_objects(objects);
         let words = format!("col backup Article -o out {flags}");
-        let path = world.run(&words).with(0).path();
+        let path = world.run(&words).succeeds().path();
         let metadata = document(&world, &path)["metadata"].clone();
         assert_eq!(metadata["batch_size"], size, "{objects} {flags}");
         for (name, value) in metadata.as_object().unwrap() {
@@ -129,16 +129,18 @@ fn the_header_has_the_batch_size_and_no_padding() {
 
 #[test]
 fn resealing_a_file_in_the_current_folder_leaves_no_other_file() {
-    let world = World::with(25);
-    let path = world.run("col backup Article -o .").with(0).path();
+    let world = World::with_objects(25);
+    let path = world.run("col backup Article -o .").succeeds().path();
     let name = path.file_name().unwrap().to_str().unwrap();
     let text = std::fs::read_to_string(world.path().join(name)).unwrap();
     let edited = text.replacen("\"title\":\"", "\"title\":\"edited ", 1);
     assert_ne!(text, edited);
     std::fs::write(world.path().join(name), edited).unwrap();
-    world.run(&format!("col verify {name}")).with(13);
-    world.run(&format!("col verify --reseal {name}")).with(0);
-    world.run(&format!("col verify {name}")).with(0);
+    world
+        .run(&format!("col verify {name}"))
+        .exits(Exit::Difference);
+    world.run(&format!("col verify --reseal {name}")).succeeds();
+    world.run(&format!("col verify {name}")).succeeds();
     let left = world.hidden(".");
     assert!(
         left.iter().all(|name| !name.ends_with(".partial")),
@@ -149,7 +151,7 @@ fn resealing_a_file_in_the_current_folder_leaves_no_other_file() {
 #[test]
 #[ignore = "thorough"]
 fn a_destination_and_its_files_are_private_and_links_are_not_followed() {
-    let world = World::with(25);
+    let world = World::with_objects(25);
     let victim = world.path().join("victim");
     std::fs::write(&victim, "victim").unwrap();
     std::fs::create_dir(world.path().join("planted")).unwrap();
@@ -163,12 +165,12 @@ fn a_destination_and_its_files_are_private_and_links_are_not_followed() {
         }
     }
 
-    world.run("col backup Article -o planted").with(0);
+    world.run("col backup Article -o planted").succeeds();
     assert_eq!(std::fs::read(&victim).unwrap(), b"victim");
 
     for flags in ["", "--format jsonl"] {
         let words = format!("col backup Article -o new/deep {flags}");
-        world.run(&words).with(0);
+        world.run(&words).succeeds();
     }
 
     let mode = |path: &std::path::Path| {
@@ -199,16 +201,16 @@ fn a_destination_and_its_files_are_private_and_links_are_not_followed() {
 
     // A link as the destination itself is the user's choice.
     symlink(world.path().join("new/deep"), world.path().join("linked")).unwrap();
-    world.run("col backup Article -o linked").with(0);
+    world.run("col backup Article -o linked").succeeds();
 }
 
 #[test]
 fn messages_about_a_job_contain_its_id_once() {
-    let world = World::with(25);
-    world.run("col backup Article -o out").with(0);
+    let world = World::with_objects(25);
+    world.run("col backup Article -o out").succeeds();
     let id = world.jobs()[0].job.to_string();
     for words in ["jobs ls --json", "jobs prune --older-than 0s --json"] {
-        let ended = world.run(words).with(0);
+        let ended = world.run(words).succeeds();
         let line = ended.stdout.lines().next().unwrap();
         assert_eq!(line.matches("\"job\":").count(), 1, "{line}");
         assert_eq!(ended.json()[0]["job"], id.as_str(), "{line}");
@@ -218,9 +220,9 @@ fn messages_about_a_job_contain_its_id_once() {
 #[test]
 #[ignore = "thorough"]
 fn prune_lists_the_jobs_that_it_cannot_read_and_removes_the_others() {
-    let world = World::with(25);
+    let world = World::with_objects(25);
     for _ in 0..5 {
-        world.run("col backup Article -o out").with(0);
+        world.run("col backup Article -o out").succeeds();
     }
     let jobs = world.state_dir().join("jobs");
     let ids: Vec<String> = world.jobs().iter().map(|job| job.job.to_string()).collect();
@@ -259,7 +261,7 @@ fn prune_lists_the_jobs_that_it_cannot_read_and_removes_the_others() {
 #[test]
 #[ignore = "thorough"]
 fn the_demo_works_in_a_private_folder_with_a_random_name() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let running = world.start("demo --objects 10000 --color never");
     running.prints();
     let pid = running.pid().to_string();
@@ -272,13 +274,13 @@ fn the_demo_works_in_a_private_folder_with_a_random_name() {
     assert!(random.len() >= 16 && random != pid, "{name}");
     let mode = std::fs::metadata(&folder).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o700);
-    running.wait().with(0);
+    running.wait().succeeds();
     assert!(!folder.exists());
 }
 
 #[test]
 fn a_large_file_that_is_not_an_archive_is_not_read_into_memory() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let file = std::fs::File::create(world.path().join("large")).unwrap();
     // The file is sparse and takes no space on disk.
     file.set_len(1 << 43).unwrap();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::sandbox::{Settings, Store};
 use serde_json::Value;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 /// A file of `tests/data/inputs`, and what its restore must come to.
 struct Row {
@@ -290,11 +290,11 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
     let export = inputs.join("../export-1.40");
     let world = empty();
     let words = format!("col restore {}/nightly", export.display());
-    let ended = world.run(&words).with(14);
+    let ended = world.run(&words).exits(Exit::Incompatible);
     assert!(ended.stderr.contains("--schema <FILE>"), "{}", ended.stderr);
 
     let schema = format!("--schema {}/definitions.json", export.display());
-    world.run(&format!("{words} {schema}")).with(0);
+    world.run(&format!("{words} {schema}")).succeeds();
 
     let mut there = BTreeMap::new();
     for name in world.store().collections() {
@@ -339,15 +339,27 @@ fn an_export_of_the_server_is_restored_as_the_server_listed_it() {
 fn definitions_are_created_in_any_shape_and_with_all_settings() {
     let inputs = inputs();
     for (file, code, says) in [
-        ("B04-classes1.json", 0, "collection `TryArt` is created"),
-        ("B04-name.json", 0, "collection `TryArt` is created"),
-        ("B04-distanceMetric.json", 0, "has the name `distance`"),
-        ("schema.json", 0, "collection `TryArt` is created"),
+        (
+            "B04-classes1.json",
+            Exit::Done,
+            "collection `TryArt` is created",
+        ),
+        (
+            "B04-name.json",
+            Exit::Done,
+            "collection `TryArt` is created",
+        ),
+        (
+            "B04-distanceMetric.json",
+            Exit::Done,
+            "has the name `distance`",
+        ),
+        ("schema.json", Exit::Done, "collection `TryArt` is created"),
     ] {
         let world = empty();
         let ended = world
             .run(&format!("col create {}/{file}", inputs.display()))
-            .with(code);
+            .exits(code);
         assert!(ended.stderr.contains(says), "{file}: {ended:#?}");
         assert_eq!(world.store().collections(), ["TryArt"], "{file}");
     }
@@ -360,30 +372,30 @@ fn a_merge_never_lets_the_server_guess_a_property() {
     let inputs = inputs();
     let inputs = inputs.display();
     for (file, with_force, says) in [
-        ("X3-extra.json", 0, "`extra` (text)"),
+        ("X3-extra.json", Exit::Done, "`extra` (text)"),
         (
             "B06-nested-undecl.json",
-            14,
+            Exit::Incompatible,
             "`meta.id`, which the schema lacks",
         ),
     ] {
         let world = empty();
         world
             .run(&format!("col create {inputs}/schema.json"))
-            .with(0);
+            .succeeds();
         let words = format!("col restore {inputs}/{file} --merge --force");
-        let ended = world.run(&words).with(14);
+        let ended = world.run(&words).exits(Exit::Incompatible);
         assert!(ended.stderr.contains(says), "{ended:#?}");
         assert_eq!(world.store().count("TryArt"), 0);
         world
             .run(&format!("{words} --force-schema"))
-            .with(with_force);
+            .exits(with_force);
         let definition = world.store().definition("TryArt").unwrap();
         let properties = definition["properties"].as_array().unwrap();
         let added = properties
             .iter()
             .find(|property| property["name"] == "extra");
-        let expected = (with_force == 0).then(|| serde_json::json!(["text"]));
+        let expected = (with_force == Exit::Done).then(|| serde_json::json!(["text"]));
         assert_eq!(added.map(|property| property["dataType"].clone()), expected);
     }
 }
@@ -397,7 +409,7 @@ fn a_collection_whose_module_is_missing_is_restored_without_it_if_that_is_asked_
     };
     let world = World::over(settings, Store::new());
     let words = format!("col restore {}/B02-mod.json", inputs.display());
-    let ended = world.run(&words).with(14);
+    let ended = world.run(&words).exits(Exit::Incompatible);
     assert!(
         ended.stderr.contains("pass --vectorizer none"),
         "{ended:#?}"
@@ -409,8 +421,8 @@ fn a_collection_whose_module_is_missing_is_restored_without_it_if_that_is_asked_
             "{words} --name Patched --schema-patch {}",
             patch.display()
         ))
-        .with(0);
-    world.run(&format!("{words} --vectorizer none")).with(0);
+        .succeeds();
+    world.run(&format!("{words} --vectorizer none")).succeeds();
     let definition = world.store().definition("TryMod").unwrap();
     assert_eq!(definition["vectorizer"], "none");
 }
@@ -418,15 +430,15 @@ fn a_collection_whose_module_is_missing_is_restored_without_it_if_that_is_asked_
 #[test]
 fn a_table_without_rows_or_with_numbers_that_do_not_fit_is_never_a_success() {
     for (text, code) in [
-        ("", 3),
-        ("id,title,n\n", 3),
+        ("", Exit::Incomplete),
+        ("id,title,n\n", Exit::Incomplete),
         (
             "id,title,n\n00000000-0000-4000-8000-000000000001,a,99999999999999999999\n",
-            14,
+            Exit::Incompatible,
         ),
         (
             "id,title,n\n00000000-0000-4000-8000-000000000001,a,9007199254740993\n",
-            14,
+            Exit::Incompatible,
         ),
     ] {
         let world = empty();
@@ -435,6 +447,6 @@ fn a_table_without_rows_or_with_numbers_that_do_not_fit_is_never_a_success() {
         std::fs::write(world.path().join("a.csv"), text).unwrap();
         world
             .run("col restore ./a.csv --schema schema.json")
-            .with(code);
+            .exits(code);
     }
 }

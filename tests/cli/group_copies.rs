@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_id};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::copies::{empty, request};
 
@@ -104,11 +104,11 @@ fn a_cycle_is_copied_to_another_server() {
     let world = library();
     let other = empty();
     let words = format!("col copy Book --to {} --resume", other.sandbox.url());
-    world.run(&words).with(14);
+    world.run(&words).exits(Exit::Incompatible);
     let words = format!("{words} --with-references --verify");
-    world.run(&format!("{words} --dry-run")).with(0);
+    world.run(&format!("{words} --dry-run")).succeeds();
     assert_eq!(other.writes().len(), 0);
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     for name in ["Book", "Author"] {
         assert!(world.store().dump(name) == other.store().dump(name));
         assert_eq!(
@@ -121,9 +121,15 @@ fn a_cycle_is_copied_to_another_server() {
         book["source_digest"].as_str().unwrap(),
         book["target_digest"]
     );
-    assert!(world.run(&words).with(0).stderr.contains("nothing to do"));
+    assert!(
+        world
+            .run(&words)
+            .succeeds()
+            .stderr
+            .contains("nothing to do")
+    );
     write(&world, "Book", 99, json!({}), None);
-    world.run(&words).with(8);
+    world.run(&words).exits(Exit::Mismatch);
 }
 
 #[test]
@@ -142,7 +148,7 @@ fn a_killed_group_continues_by_its_id() {
         let killed = world.run_killed(COPY, number, kind, Moment::After);
         assert_eq!(killed.signal, Some(9), "{kind:?}");
         let job = world.unfinished().unwrap();
-        world.run(&format!("jobs resume {job}")).with(0);
+        world.run(&format!("jobs resume {job}")).succeeds();
         assert_all_copied(&world);
     }
 }
@@ -162,7 +168,9 @@ fn a_refused_collection_stops_only_those_that_refer_to_it() {
         },
     );
     world.sandbox.faults().add(refusal);
-    let ended = world.run("col copy * --to : --name-suffix 2").with(7);
+    let ended = world
+        .run("col copy * --to : --name-suffix 2")
+        .exits(Exit::TargetRefused);
     assert!(
         ended
             .stderr
@@ -182,7 +190,7 @@ fn new_objects_that_refer_to_each_other_are_followed() {
         let running = world.start_held(&format!("{COPY} {MOVE}"), number, kind);
         (25..40).for_each(|at| add_pair(&world, at));
         world.sandbox.faults().clear();
-        running.wait().with(0);
+        running.wait().succeeds();
         assert_eq!(world.store().count("Book2"), 40);
         assert_all_copied(&world);
         assert_eq!(world.store().aliases()["Books"], "Book2");
@@ -196,13 +204,18 @@ fn new_objects_that_refer_to_each_other_are_followed() {
 #[test]
 #[ignore = "thorough"]
 fn a_new_property_is_followed_or_reported() {
-    for (flags, used, code) in [("--catch-up", 8, 0), (MOVE, 8, 0), ("", 0, 0), ("", 8, 3)] {
+    for (flags, used, code) in [
+        ("--catch-up", 8, Exit::Done),
+        (MOVE, 8, Exit::Done),
+        ("", 0, Exit::Done),
+        ("", 8, Exit::Incomplete),
+    ] {
         let world = library();
         let running = world.start_held(&format!("{COPY} {flags} --verify"), 1, BATCH);
         add_property(&world, "Book", "pages", "int");
         (0..used).for_each(|at| write(&world, "Book", at, json!({"pages": at}), Some("Author")));
         world.sandbox.faults().clear();
-        let ended = running.wait().with(code);
+        let ended = running.wait().exits(code);
         if flags.is_empty() {
             let words = "missing in the target: 1 property definition";
             assert!(ended.stderr.contains(words), "{ended:#?}");
@@ -224,7 +237,7 @@ fn a_crash_between_two_aliases_loses_no_write_to_either_end() {
     write(&world, "Author2", 70, json!({}), None);
     world.store().set_read_only("Book", false);
     write(&world, "Book", 71, json!({}), None);
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     assert_eq!(
         (world.store().count("Author2"), world.store().count("Book2")),
         (26, 26)
@@ -249,7 +262,7 @@ fn unclear_names_are_refused_before_anything_is_written() {
         "Book Author --to : --name-suffix 2 --switch-alias Current",
         "Book Author --to : --name-suffix 2 --switch-alias A=Book --switch-alias A=Author",
     ] {
-        world.run(&format!("col copy {words}")).with(2);
+        world.run(&format!("col copy {words}")).exits(Exit::Usage);
     }
     assert_eq!(world.writes().len(), before);
 }
@@ -260,7 +273,7 @@ fn a_pattern_does_not_match_the_targets_of_its_first_run() {
     let world = library();
     let words = COPY.replace("Book Author", "* --resume");
     world.run_killed(&words, 2, BATCH, Moment::After);
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     assert_eq!(world.store().collections().len(), 4);
 }
 
@@ -269,6 +282,8 @@ fn references_into_a_skipped_tenant_are_refused_before_anything_is_written() {
     let world = library();
     world.store().add_tenant("Book", "blue", Activity::Hot);
     world.store().add_tenant("Author", "blue", Activity::Cold);
-    world.run(&format!("{COPY} --skip-inactive")).with(14);
+    world
+        .run(&format!("{COPY} --skip-inactive"))
+        .exits(Exit::Incompatible);
     assert_eq!(world.store().collections().len(), 2);
 }

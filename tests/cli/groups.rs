@@ -7,7 +7,7 @@ use elysiactl::sandbox::{
 };
 use serde_json::{Value, json};
 use support::program::words::named;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=40");
 
@@ -34,7 +34,7 @@ pub fn world() -> World {
         let objects: Vec<Value> = references.collect();
         let document = json!({"schema": definition, "objects": objects}).to_string();
         std::fs::write(world.path().join("made.json"), document).unwrap();
-        world.run("col restore ./made.json").with(0);
+        world.run("col restore ./made.json").succeeds();
     }
     world
 }
@@ -64,7 +64,7 @@ fn collections_are_chosen_by_name_by_pattern_and_by_what_they_refer_to() {
         let words = words.replace('\'', "");
         world
             .run(&format!("col backup {words} -o {folder} --schema-only"))
-            .with(0);
+            .succeeds();
         assert_eq!(collections(&world, &folder).join(" "), expected, "{words}");
     }
 }
@@ -75,7 +75,7 @@ fn collections_are_chosen_by_name_by_pattern_and_by_what_they_refer_to() {
 #[ignore = "thorough"]
 fn references_are_written_although_every_third_request_fails() {
     let world = world();
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let lost = Rule::new(
         "POST",
         "/v1/batch/references",
@@ -91,7 +91,7 @@ fn references_are_written_although_every_third_request_fails() {
     world.sandbox.faults().add(lost);
     let failing = world.sandbox.faults().add(failing);
     let words = format!("col restore {} --name Copy --json", archive.display());
-    let ended = world.run(&words).with(0);
+    let ended = world.run(&words).succeeds();
     assert!(world.sandbox.faults().struck(failing) > 10);
     let lines = ended.json();
     let attempts = lines.iter().filter_map(|line| line["tries"].as_u64());
@@ -103,7 +103,7 @@ fn references_are_written_although_every_third_request_fails() {
 #[ignore = "thorough"]
 fn a_backup_of_several_collections_is_resumed_by_any_command_that_names_them() {
     for words in ["Author Article", "Article", "--all"] {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         world.store().fill("Author", 30, 4, 1);
         let flags = "-o out --batch-size 40 --workers 1";
         let both = format!("col backup Article Author {flags}");
@@ -111,7 +111,7 @@ fn a_backup_of_several_collections_is_resumed_by_any_command_that_names_them() {
         assert_eq!(ended.signal, Some(9), "{ended:#?}");
         let job = world.unfinished().unwrap();
         let later = world.run(&format!("col backup {words} {flags} --resume"));
-        later.with(0);
+        later.succeeds();
         let finished = world
             .jobs()
             .into_iter()
@@ -133,25 +133,27 @@ fn a_backup_of_several_collections_is_resumed_by_any_command_that_names_them() {
 #[ignore = "thorough"]
 fn without_references_a_collection_is_restored_alone() {
     let world = world();
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let archive = archive.display();
     for name in ["Article", "Author"] {
-        world.run(&format!("col rm {name} --force")).with(0);
+        world.run(&format!("col rm {name} --force")).succeeds();
     }
 
-    let ended = world.run(&format!("col restore {archive}")).with(14);
+    let ended = world
+        .run(&format!("col restore {archive}"))
+        .exits(Exit::Incompatible);
     let hint = "hint: restore `Author` in the same command, or pass --skip-references";
     assert!(ended.stderr.contains(hint), "{}", ended.stderr);
 
     let words = format!("col restore {archive} --skip-references --verify");
-    let plan = world.run(&format!("{words} --dry-run")).with(0);
+    let plan = world.run(&format!("{words} --dry-run")).succeeds();
     let is_said = |line: &str| line.contains("cross-references") && line.ends_with("left out");
     assert!(
         plan.stderr.lines().chain(plan.stdout.lines()).any(is_said),
         "{plan:#?}"
     );
 
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     let definition = world.store().definition("Article").unwrap();
     assert_eq!(
         definition["properties"].as_array().unwrap().len(),
@@ -171,12 +173,12 @@ fn without_references_a_collection_is_restored_alone() {
 
     // Into a collection that has the property, too.
     let world = self::world();
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let words = format!("col restore {} --merge --force", archive.display());
     world
         .run(&format!("{words} --skip-references --verify"))
-        .with(2);
-    world.run(&format!("{words} --skip-references")).with(0);
+        .exits(Exit::Usage);
+    world.run(&format!("{words} --skip-references")).succeeds();
     let has_references = |world: &World| {
         let objects = world.store().dump("Article");
         objects
@@ -185,7 +187,7 @@ fn without_references_a_collection_is_restored_alone() {
     };
     // Equal objects are not written again.
     assert!(has_references(&world));
-    world.run(&format!("{words} --verify")).with(0);
+    world.run(&format!("{words} --verify")).succeeds();
     assert!(has_references(&world));
 }
 
@@ -200,16 +202,16 @@ fn flip(path: &Path) {
 #[ignore = "thorough"]
 fn a_damaged_archive_stops_only_the_collections_that_refer_to_it() {
     let world = world();
-    world.run("col backup --all -o out").with(0);
+    world.run("col backup --all -o out").succeeds();
     for name in ["Article", "Author", "City", "Draft"] {
-        world.run(&format!("col rm {name} --force")).with(0);
+        world.run(&format!("col rm {name} --force")).succeeds();
     }
     let archives = world.archives("out");
     let author = archives.iter().find(|name| name.starts_with("Author"));
     let author = world.path().join("out").join(author.unwrap());
     flip(&author);
     let words = "col restore out/*.json --verify --resume";
-    let ended = world.run(words).with(13);
+    let ended = world.run(words).exits(Exit::Difference);
     let text = named(&world, &ended.stderr);
     let kept = "kept: 2 of 4 collections are complete: City, Draft";
     assert!(text.contains(kept), "{text}");
@@ -227,7 +229,7 @@ fn a_damaged_archive_stops_only_the_collections_that_refer_to_it() {
     // What is complete belongs to the user, who may change it before the others are restored.
     world.store().fill("Draft", 40, 4, 2);
     flip(&author);
-    world.run(words).with(0);
+    world.run(words).succeeds();
     assert_eq!(world.store().count("Article"), 25);
     assert!(world.unfinished().is_none());
     let objects = world.store().dump("Article");
@@ -241,11 +243,11 @@ fn a_damaged_archive_stops_only_the_collections_that_refer_to_it() {
 /// A restore into `Copy` that was cancelled between objects and references, and the command that merges into it.
 fn without_references() -> (World, String) {
     let world = world();
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let words = format!("col restore {} --name Copy", archive.display());
     world.run_killed(&words, 1, ("POST", "/v1/batch/references"), Moment::Before);
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs cancel {job}")).with(0);
+    world.run(&format!("jobs cancel {job}")).succeeds();
     (world, format!("{words} --merge --force"))
 }
 
@@ -257,10 +259,10 @@ fn kept_objects_that_lack_their_references_are_reported_and_can_be_completed() {
         let before = world.store().dump("Copy");
         let ended = world
             .run(&format!("{merge} --on-conflict {policy}"))
-            .with(3);
+            .exits(Exit::Incomplete);
         assert!(world.store().dump("Copy") == before);
         let (_, remedy) = ended.stderr.split_once("run `elysiactl ").unwrap();
-        world.run(remedy.split('`').next().unwrap()).with(0);
+        world.run(remedy.split('`').next().unwrap()).succeeds();
         world.assert_equal("Article", "Copy");
     }
 }
@@ -269,13 +271,15 @@ fn kept_objects_that_lack_their_references_are_reported_and_can_be_completed() {
 #[ignore = "thorough"]
 fn overwriting_adds_missing_references_and_removes_others() {
     let (world, merge) = without_references();
-    let bare = world.run("col backup Copy -o bare").with(0).path();
+    let bare = world.run("col backup Copy -o bare").succeeds().path();
     let before = world.store().dump("Copy");
-    world.run(&format!("{merge} --on-conflict fail")).with(7);
-    world.run(&merge).with(0);
+    world
+        .run(&format!("{merge} --on-conflict fail"))
+        .exits(Exit::TargetRefused);
+    world.run(&merge).succeeds();
     world.assert_equal("Article", "Copy");
     let back = format!("col restore {} --merge --force", bare.display());
-    world.run(&back).with(0);
+    world.run(&back).succeeds();
     assert!(world.store().dump("Copy") == before);
 }
 
@@ -293,7 +297,7 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
     };
     create("First", true);
     create("Second", true);
-    world.run("col backup --all -o out").with(0);
+    world.run("col backup --all -o out").succeeds();
 
     let words = "col restore out/*.json --name-suffix Copy --workers 1 --batch-size 10";
     world.run_killed(words, 10, ("POST", "/v1/batch/objects"), Moment::Before);
@@ -320,10 +324,12 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
     }
     std::fs::write(file, owed.to_string()).unwrap();
 
-    world.run("col rm SecondCopy --force").with(0);
+    world.run("col rm SecondCopy --force").succeeds();
     create("SecondCopy", false);
 
-    world.run(&format!("jobs cancel {job}")).with(8);
+    world
+        .run(&format!("jobs cancel {job}"))
+        .exits(Exit::Mismatch);
     let is_automatic = |name: &str| {
         world.store().definition(name).unwrap()["multiTenancyConfig"]["autoTenantCreation"] == true
     };
@@ -334,7 +340,7 @@ fn cancelling_a_group_restores_no_setting_in_a_collection_that_was_re_created() 
 #[ignore = "thorough"]
 fn cancelling_a_group_removes_no_protected_collection() {
     let world = world();
-    world.run("col backup City Draft -o out").with(0);
+    world.run("col backup City Draft -o out").succeeds();
     let words = "col restore out/*.json --name City=City_SYSTEM --name Draft=Other";
     world.run_killed(words, 1, ("POST", "/v1/batch/objects"), Moment::After);
     let job = world.unfinished().unwrap();
@@ -345,14 +351,14 @@ fn cancelling_a_group_removes_no_protected_collection() {
 
 #[test]
 fn parallel_backups_do_not_wait_for_each_other_and_are_reported_apart() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     world.store().fill("Author", 30, 4, 1);
     world.store().fill("City", 7, 4, 1);
     let words = "col backup --all -o out --parallel-collections 2 --batch-size 40 --json --metrics-file ./m.prom --report html";
     let running = world.start_held(words, 2, PAGES);
     running.says("done: backup of `City`: 7 objects");
     world.sandbox.faults().clear();
-    let summary = running.wait().with(0).json().pop().unwrap();
+    let summary = running.wait().succeeds().json().pop().unwrap();
     let metrics = std::fs::read_to_string(world.path().join("m.prom")).unwrap();
     for (name, count) in [("Article", 230), ("Author", 30), ("City", 7)] {
         let mut jobs = summary["jobs"].as_array().unwrap().iter();
@@ -372,34 +378,38 @@ fn parallel_backups_do_not_wait_for_each_other_and_are_reported_apart() {
 #[ignore = "thorough"]
 fn an_unreadable_archive_is_never_left_out_without_an_error() {
     let world = world();
-    let author = world.run("col backup Author -o out").with(0).path();
-    world.run("col backup Article -o out").with(0);
+    let author = world.run("col backup Author -o out").succeeds().path();
+    world.run("col backup Article -o out").succeeds();
     let path = world.path().join(author);
     let bytes = std::fs::read(&path).unwrap();
     std::fs::write(&path, &bytes[..bytes.len() - 9]).unwrap();
     let before = world.writes().len();
     // `Article2` would refer to the original `Author`.
-    world.run("col restore out/*.json --name-suffix 2").with(13);
+    world
+        .run("col restore out/*.json --name-suffix 2")
+        .exits(Exit::Difference);
     world
         .run("col restore --from out --latest --name-suffix 2")
-        .with(13);
+        .exits(Exit::Difference);
     assert_eq!(world.writes().len(), before);
-    world.run("backups check --from out --max-age 1h").with(13);
+    world
+        .run("backups check --from out --max-age 1h")
+        .exits(Exit::Difference);
     world
         .run("backups check Article --from out --max-age 1h")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_merge_with_another_data_type_is_refused_before_any_collection_is_created() {
     let world = world();
-    world.run("col backup City Draft -o out").with(0);
+    world.run("col backup City Draft -o out").succeeds();
     let other = json!({"class": "Draft2", "properties": [{"name": "title", "dataType": ["int"]}]});
     world.store().create(&other).unwrap();
     let before = world.writes().len();
     world
         .run("col restore out/*.json --name-suffix 2 --merge --force")
-        .with(14);
+        .exits(Exit::Incompatible);
     assert_eq!(world.writes().len(), before);
 }

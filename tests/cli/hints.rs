@@ -4,7 +4,7 @@ use std::process::Command;
 
 use elysiactl::sandbox::{Settings, sample_definition};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 #[track_caller]
 fn assert_has(text: &str, all: &[&str]) {
@@ -33,7 +33,7 @@ fn a_restore_outside_the_cloud_warns_of_a_vectorizer_that_works_only_there() {
     std::fs::write(world.at("riddles.json"), file.to_string()).unwrap();
     let said = world
         .run("col restore riddles.json --verify")
-        .with(0)
+        .succeeds()
         .stderr;
     assert_has(
         &said,
@@ -46,11 +46,11 @@ fn a_restore_outside_the_cloud_warns_of_a_vectorizer_that_works_only_there() {
 
 #[test]
 fn the_command_for_a_disaster_keeps_the_flag_that_accepts_the_certificate() {
-    let world = World::with(3);
-    world.run("col backup --all -o b --verify").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup --all -o b --verify").succeeds();
     let shown = world
         .run("status --from b --insecure-skip-verify")
-        .with(0)
+        .succeeds()
         .stdout;
     let line = shown.lines().find(|it| it.contains("col restore --all"));
     assert_has(line.expect(&shown), &[" --insecure-skip-verify"]);
@@ -70,24 +70,27 @@ fn a_tar_file_must_be_unpacked_first() {
                 .unwrap()
                 .success()
         );
-        let said = world.run(&format!("col restore {name}")).with(14).stderr;
+        let said = world
+            .run(&format!("col restore {name}"))
+            .exits(Exit::Incompatible)
+            .stderr;
         assert_has(&said, &["unpack the tar file first"]);
     }
 }
 
 #[test]
 fn deletions_take_no_pattern_and_a_copy_takes_one_for_all() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     for verb in ["rm", "clear"] {
         let said = world
             .run(&format!("col {verb} Art* --force"))
-            .with(2)
+            .exits(Exit::Usage)
             .stderr;
         assert_has(&said, &["take no pattern", "col ls 'Art*'", "@FILE"]);
     }
     let said = world
         .run("col copy --all --to : --name-suffix Copy")
-        .with(2)
+        .exits(Exit::Usage)
         .stderr;
     assert_has(&said, &["write '*'"]);
     assert!(world.sandbox.requests().is_empty());
@@ -95,31 +98,33 @@ fn deletions_take_no_pattern_and_a_copy_takes_one_for_all() {
 
 #[test]
 fn the_ids_of_archives_in_a_comparison_need_their_folder() {
-    let world = World::with(3);
-    world.run("col backup Article -o b").with(0);
-    let listed = world.run("backups ls --from b").with(0).stdout;
+    let world = World::with_objects(3);
+    world.run("col backup Article -o b").succeeds();
+    let listed = world.run("backups ls --from b").succeeds().stdout;
     let id = listed
         .lines()
         .nth(1)
         .and_then(|it| it.split(' ').next())
         .unwrap();
-    for (typed, code) in [("0123abcd", 2), ("abcd0123", 10)] {
+    for (typed, code) in [("0123abcd", Exit::Usage), ("abcd0123", Exit::NotFound)] {
         let said = world
             .run(&format!("col diff {typed} {typed}"))
-            .with(code)
+            .exits(code)
             .stderr;
         assert_has(&said, &["the id of an archive needs --from"]);
     }
-    world.run(&format!("col diff {id} {id} --from b")).with(0);
+    world
+        .run(&format!("col diff {id} {id} --from b"))
+        .succeeds();
 }
 
 #[test]
 fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_others() {
-    let world = World::with(0);
-    let short = world.run("col restore -h").with(0).stdout;
+    let world = World::with_objects(0);
+    let short = world.run("col restore -h").succeeds().stdout;
     assert_has(&short, &["--at 3d", "--on-conflict", "--with-access"]);
     assert_has(&short, &["--at <TIME>", "--on-conflict <POLICY>"]);
-    assert_has(&world.run("--help").with(0).stdout, &["config init"]);
+    assert_has(&world.run("--help").succeeds().stdout, &["config init"]);
     for (words, listed) in [
         ("backups info", "drill"),
         ("jobs stop", "cancel"),
@@ -127,7 +132,7 @@ fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_
         ("key nonsense", "are: new\n"),
     ] {
         assert_has(
-            &world.run(words).with(2).stderr,
+            &world.run(words).exits(Exit::Usage).stderr,
             &["the commands of", listed],
         );
     }
@@ -135,14 +140,14 @@ fn the_short_help_has_what_the_first_pages_use_and_an_unknown_command_lists_the_
 
 #[test]
 fn a_collection_with_tenants_that_refuses_shards_is_named_so_that_it_can_be_excluded() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let empty = World::new(Settings::default());
     let mut definition = sample_definition("Stalls");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     world
         .run("col backup --all -o b --cluster-label shop")
-        .with(0);
+        .succeeds();
     let restore = format!(
         "col restore --all --from {} --cluster-label shop",
         world.at("b")
@@ -151,10 +156,13 @@ fn a_collection_with_tenants_that_refuses_shards_is_named_so_that_it_can_be_excl
         (&world, "col copy * --to : --name-suffix Copy"),
         (&empty, &restore),
     ] {
-        let said = server.run(&format!("{words} --shards 2")).with(2).stderr;
+        let said = server
+            .run(&format!("{words} --shards 2"))
+            .exits(Exit::Usage)
+            .stderr;
         assert_has(&said, &["`Stalls`", "--exclude Stalls "]);
         server
             .run(&format!("{words} --shards 2 --exclude Stalls"))
-            .with(0);
+            .succeeds();
     }
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Settings, Store};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const RESTORE: &str = "col restore herbs.json --schema herb.json --properties-from payload";
 const COUNT: usize = 12;
@@ -32,7 +32,7 @@ fn world(file: &Value) -> World {
 #[track_caller]
 fn assert_only_collection(world: &World, name: &str) {
     assert_eq!(world.store().dump(name).len(), COUNT);
-    let listed = world.run("col ls").with(0).stdout;
+    let listed = world.run("col ls").succeeds().stdout;
     assert_eq!(listed.lines().count(), 2, "{listed}");
 }
 
@@ -40,7 +40,7 @@ fn assert_only_collection(world: &World, name: &str) {
 fn the_schema_names_the_collection_of_a_list_in_lower_case() {
     for (flags, name) in [("", "Herb"), ("--name-suffix Old", "HerbOld")] {
         let world = world(&scroll());
-        let ended = world.run(&format!("{RESTORE} --verify {flags}")).with(0);
+        let ended = world.run(&format!("{RESTORE} --verify {flags}")).succeeds();
         assert!(!ended.has("Points"), "{ended:#?}");
         assert_only_collection(&world, name);
     }
@@ -49,29 +49,31 @@ fn the_schema_names_the_collection_of_a_list_in_lower_case() {
 #[test]
 fn a_list_in_lower_case_is_merged_into_the_collection_of_the_schema() {
     let world = world(&scroll());
-    world.run("col create herb.json").with(0);
-    world.run(&format!("{RESTORE} --merge --force")).with(0);
+    world.run("col create herb.json").succeeds();
+    world.run(&format!("{RESTORE} --merge --force")).succeeds();
     assert_only_collection(&world, "Herb");
 }
 
 #[test]
 fn a_list_in_lower_case_that_gives_no_name_goes_to_the_schema_too() {
     let hyphenated = world(&json!({"saved-points": points()}));
-    hyphenated.run(RESTORE).with(0);
+    hyphenated.run(RESTORE).succeeds();
     assert_only_collection(&hyphenated, "Herb");
 
     let without_ids = Vec::from_iter((0..COUNT).map(|it| json!({"shelf": it})));
     let restore = "col restore herbs.json --schema herb.json --flat --derive-ids";
-    world(&json!({"errors": without_ids})).run(restore).with(14);
+    world(&json!({"errors": without_ids}))
+        .run(restore)
+        .exits(Exit::Incompatible);
     let world = world(&json!({"herbs": without_ids}));
-    world.run(restore).with(0);
+    world.run(restore).succeeds();
     assert_only_collection(&world, "Herb");
 }
 
 #[test]
 fn the_aliases_of_a_list_that_takes_the_name_of_the_schema_are_not_dropped_silently() {
     let world = world(&json!({"points": points(), "aliases": ["Live"]}));
-    let ended = world.run(RESTORE).with(0);
+    let ended = world.run(RESTORE).succeeds();
     ended.assert_says("its aliases are not created: `Live`");
 }
 
@@ -88,10 +90,10 @@ fn a_name_in_the_file_that_wins_over_the_schema_gets_a_warning() {
     ] {
         let world = world(&file);
         let named = world.run(&format!("{RESTORE} --name Spice --dry-run"));
-        assert!(!named.with(0).has("--name Herb"), "{file}");
+        assert!(!named.succeeds().has("--name Herb"), "{file}");
         world
             .run(RESTORE)
-            .with(0)
+            .succeeds()
             .assert_says("warning: the objects go into `Spice`")
             .assert_says("--name Herb");
         assert_only_collection(&world, "Spice");
@@ -124,15 +126,15 @@ fn kill_as_earlier_release(world: &World) -> String {
 fn the_same_command_continues_the_job_of_an_earlier_release_in_its_collection() {
     let world = world(&scroll());
     let job = kill_as_earlier_release(&world);
-    world.run(RESTORE).with(8);
+    world.run(RESTORE).exits(Exit::Mismatch);
     world
         .run(&format!("{RESTORE} --resume --verify"))
-        .with(0)
+        .succeeds()
         .assert_says(&format!("job {job} restores this file into `Points`"));
     assert_only_collection(&world, "Points");
     assert_eq!(world.unfinished(), None);
 
-    world.run(&format!("{RESTORE} --resume")).with(0);
+    world.run(&format!("{RESTORE} --resume")).succeeds();
     assert_eq!(world.store().dump("Herb").len(), COUNT);
 }
 
@@ -140,11 +142,11 @@ fn the_same_command_continues_the_job_of_an_earlier_release_in_its_collection() 
 fn a_job_that_is_resumed_by_its_id_keeps_its_collection() {
     let earlier = world(&scroll());
     let job = kill_as_earlier_release(&earlier);
-    earlier.run(&format!("jobs resume {job}")).with(0);
+    earlier.run(&format!("jobs resume {job}")).succeeds();
     assert_only_collection(&earlier, "Points");
 
     let world = world(&scroll());
     let job = kill(&world, "");
-    world.run(&format!("jobs resume {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).succeeds();
     assert_only_collection(&world, "Herb");
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Settings, Store};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 const RINGS: &str = "col restore rings.csv --schema bird.json --derive-ids";
 const MERGE: &str = "--name Bird --merge --force --verify";
@@ -55,15 +55,15 @@ fn a_key_that_only_gives_the_id_is_named() {
     let keyed = format!("{RINGS} --id-column ring");
     let ended = world
         .run(&format!("{keyed} --column ring= --dry-run"))
-        .with(0);
+        .succeeds();
     assert!(!ended.stderr.contains("stored nowhere"), "{ended:#?}");
     world
         .run(&format!("{keyed} --column name=other"))
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("also lacks `ring`");
     world
         .run(&keyed)
-        .with(0)
+        .succeeds()
         .assert_says("`ring` is stored nowhere");
 }
 
@@ -78,11 +78,11 @@ fn the_advice_for_a_key_with_a_reserved_name_keeps_it() {
         let restore = RINGS.replace("rings.csv", file);
         world
             .run(&format!("{restore} --dry-run"))
-            .with(0)
+            .succeeds()
             .assert_says("--id-column id --column id=PROPERTY");
         let ended = world
             .run(&format!("{restore} --id-column id --column id=name"))
-            .with(0);
+            .succeeds();
         assert!(!ended.stderr.contains("stored nowhere"), "{ended:#?}");
         assert_eq!(stored(&world), [json!({"name": "wren"})]);
     }
@@ -92,7 +92,7 @@ fn the_advice_for_a_key_with_a_reserved_name_keeps_it() {
 fn ids_that_are_derived_from_all_values_get_a_warning() {
     world()
         .run(&format!("{RINGS} --column ring="))
-        .with(0)
+        .succeeds()
         .assert_says("a corrected row becomes a second object");
 }
 
@@ -102,24 +102,24 @@ fn a_schema_may_spell_its_numbers_otherwise_than_the_server() {
     let mut schema = bird();
     schema["invertedIndexConfig"] = json!({"bm25": {"b": 0.75, "k1": 2}});
     write(&world, "bird.json", &schema);
-    world.run("col create bird.json").with(0);
+    world.run("col create bird.json").succeeds();
     schema["invertedIndexConfig"]["bm25"]["k1"] = json!(2.0);
     write(&world, "birds.json", document(&schema, &[1]));
     world
         .run(&format!("col restore birds.json {MERGE}"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 fn force_schema_adds_the_columns_that_a_collection_lacks() {
     let world = world();
-    world.run("col create --name Bird").with(0);
+    world.run("col create --name Bird").succeeds();
     let merge = format!("col restore rings.csv --derive-ids --id-column ring {MERGE}");
     world
         .run(&merge)
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("pass --force-schema to add them");
-    world.run(&format!("{merge} --force-schema")).with(0);
+    world.run(&format!("{merge} --force-schema")).succeeds();
     assert_eq!(stored(&world), [json!({"ring": "007", "name": "wren"})]);
 
     write(
@@ -130,11 +130,11 @@ fn force_schema_adds_the_columns_that_a_collection_lacks() {
     let merge = format!("col restore a.json --flat --force-schema {MERGE}");
     world
         .run(&merge)
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("--vector-column embedding");
     world
         .run(&format!("{merge} --vector-column embedding"))
-        .with(0);
+        .succeeds();
     let properties = &world.store().definition("Bird").unwrap()["properties"];
     assert_eq!(properties[2]["dataType"], json!(["int"]), "{properties}");
 }
@@ -150,7 +150,7 @@ fn objects_under_their_keys_are_refused_briefly_with_a_step_that_works() {
     assert!(
         world
             .run(restore)
-            .with(14)
+            .exits(Exit::Incompatible)
             .assert_says("jq '{objects: .}'")
             .stderr
             .len()
@@ -159,7 +159,7 @@ fn objects_under_their_keys_are_refused_briefly_with_a_step_that_works() {
     write(&world, "a.json", json!({"objects": keyed}));
     world
         .run(restore)
-        .with(0)
+        .succeeds()
         .assert_says("the keys of the objects are stored nowhere");
     assert_eq!(stored(&world).len(), 100);
 }
@@ -167,17 +167,17 @@ fn objects_under_their_keys_are_refused_briefly_with_a_step_that_works() {
 #[test]
 fn a_clear_takes_a_list_of_thousands_and_does_not_print_it() {
     let world = world();
-    world.run("col restore birds.json").with(0);
+    world.run("col restore birds.json").succeeds();
     world
         .run("col clear Bird --force --where meta.source='a'")
-        .with(2)
+        .exits(Exit::Usage)
         .assert_says("cannot test a nested property");
     let names = Value::from_iter((0..3_000).map(id).chain(["wren".to_owned()]));
     let ended = world
         .run(&format!(
             "col clear Bird --force --backup-to b --where `name`in{names}"
         ))
-        .with(0);
+        .succeeds();
     assert!(ended.stdout.len() + ended.stderr.len() < 5_000);
     assert_eq!(stored(&world), [json!({"name": "rook"})]);
 }
@@ -185,12 +185,14 @@ fn a_clear_takes_a_list_of_thousands_and_does_not_print_it() {
 #[test]
 fn a_rejection_says_that_an_emptied_index_keeps_its_dimensions() {
     let world = world();
-    world.run("col restore birds.json").with(0);
-    world.run("col clear Bird --method by-id --force").with(0);
+    world.run("col restore birds.json").succeeds();
+    world
+        .run("col clear Bird --method by-id --force")
+        .succeeds();
     write(&world, "wide.json", document(&bird(), &[1, 0, 0, 0]));
     world
         .run("col restore wide.json --merge --force")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("after a clear by id");
 }
 
@@ -201,7 +203,7 @@ fn a_table_with_the_columns_of_an_archive_needs_no_flags() {
     schema["vectorConfig"] =
         json!({"song": {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}});
     write(&world, "bird.json", schema);
-    world.run("col create bird.json").with(0);
+    world.run("col create bird.json").succeeds();
     let time = "2026-01-01T00:00:00Z";
     let offset = "2020-01-01T00:00:00+02:00";
     let rows = [
@@ -212,7 +214,7 @@ fn a_table_with_the_columns_of_an_archive_needs_no_flags() {
     write(&world, "a.csv", rows.join("\n"));
     world
         .run(&format!("col restore a.csv {MERGE}"))
-        .with(0)
+        .succeeds()
         .assert_says("`creation_time`, `update_time`");
     assert_eq!(
         stored(&world),
@@ -229,14 +231,14 @@ fn a_table_with_the_columns_of_an_archive_needs_no_flags() {
         .run(&format!(
             "col restore a.csv {MERGE} --column seen= --force-schema"
         ))
-        .with(0);
+        .succeeds();
     assert_eq!(stored(&world)[0], json!({"update_time": "dawn"}));
 }
 
 #[test]
 fn the_hint_of_create_makes_the_missing_collections() {
     let world = world();
-    world.run("col restore birds.json").with(0);
+    world.run("col restore birds.json").succeeds();
     write(
         &world,
         "two.json",
@@ -245,9 +247,9 @@ fn the_hint_of_create_makes_the_missing_collections() {
     let restore = "col restore two.json --skip-data --merge";
     world
         .run("col create two.json")
-        .with(7)
+        .exits(Exit::TargetRefused)
         .assert_says(restore);
-    world.run(&format!("{restore} --force")).with(0);
+    world.run(&format!("{restore} --force")).succeeds();
     assert!(world.store().definition("Nest").is_some());
     assert_eq!(stored(&world).len(), 2);
 }
@@ -262,7 +264,7 @@ fn create_makes_all_collections_as_they_are_written_or_none() {
     );
     world
         .run("col create two.json")
-        .with(7)
+        .exits(Exit::TargetRefused)
         .assert_says("--skip-data --vectorizer none");
     assert_eq!(world.store().definition("Bird"), None);
     let tenants =
@@ -272,7 +274,7 @@ fn create_makes_all_collections_as_they_are_written_or_none() {
         "a.json",
         json!({"class": "A", "multiTenancyConfig": tenants}),
     );
-    world.run("col create a.json").with(0);
+    world.run("col create a.json").succeeds();
     assert_eq!(
         world.store().definition("A").unwrap()["multiTenancyConfig"],
         tenants
@@ -282,14 +284,16 @@ fn create_makes_all_collections_as_they_are_written_or_none() {
 #[test]
 fn a_replace_with_other_dimensions_advises_a_clear() {
     let world = world();
-    world.run("col restore birds.json").with(0);
-    world.run("col clear Bird --backup-to b --force").with(0);
+    world.run("col restore birds.json").succeeds();
+    world.run("col clear Bird --backup-to b --force").succeeds();
     write(&world, "wide.json", document(&bird(), &[1, 0, 0, 0]));
-    world.run("col restore wide.json --merge --force").with(0);
+    world
+        .run("col restore wide.json --merge --force")
+        .succeeds();
     let replace = "col restore --from b --latest Bird --replace --force";
     let said = world
         .run(replace)
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("col clear")
         .stderr
         .clone();
@@ -300,7 +304,7 @@ fn a_replace_with_other_dimensions_advises_a_clear() {
     {
         world
             .run(&format!("{} --force", command.replace("<DEST>", "b")))
-            .with(0);
+            .succeeds();
     }
     assert_eq!(world.store().dump("Bird")[0].vector.len(), 3);
 }
@@ -313,17 +317,17 @@ fn a_hint_says_if_its_flag_needs_another_kind_of_restore() {
         "two.json",
         json!([{"class": "Nest"}, schema(&[("nest", "Nest")])]),
     );
-    world.run("col create two.json").with(0);
-    world.run("col backup Bird -o b").with(0);
-    world.run("col rm Bird Nest --force").with(0);
+    world.run("col create two.json").succeeds();
+    world.run("col backup Bird -o b").succeeds();
+    world.run("col rm Bird Nest --force").succeeds();
     let restore = "col restore --from b --latest Bird --force";
     world
         .run(&format!("{restore} --replace"))
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("to use --skip-references, pass --merge in the place of --replace");
     world
         .run(&format!("{restore} --merge --skip-references"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -348,7 +352,7 @@ fn a_dry_run_refuses_more_replicas_than_nodes() {
         for flag in ["--dry-run", ""] {
             world
                 .run(&format!("col {command} {flag}"))
-                .with(7)
+                .exits(Exit::TargetRefused)
                 .assert_says(hint);
         }
     }
@@ -367,7 +371,7 @@ fn a_dry_run_refuses_properties_that_the_server_refuses() {
         for command in ["create a.json", "restore a.json --skip-data"] {
             world
                 .run(&format!("col {command} --dry-run"))
-                .with(7)
+                .exits(Exit::TargetRefused)
                 .assert_says("in the schema");
         }
     }
@@ -378,21 +382,21 @@ fn create_does_not_advise_the_flags_of_a_restore() {
     let world = world();
     world
         .run("col create rings.csv")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("hint: pass a file with only the schema");
     write(
         &world,
         "a.json",
         json!({"schema": bird(), "objects": [{"name": "without an id"}]}),
     );
-    world.run("col create a.json").with(0);
+    world.run("col create a.json").succeeds();
 }
 
 #[test]
 fn many_undeclared_columns_make_one_list_and_ragged_lists_are_no_vectors() {
     let world = world();
     write(&world, "rings.csv", "a;b;genres\nx;y;[1,2]\nx;y;[1,2,3]\n");
-    let ended = world.run(RINGS).with(14);
+    let ended = world.run(RINGS).exits(Exit::Incompatible);
     ended.assert_says("the schema lacks: `a`, `b`, `genres`");
     assert!(!ended.stderr.contains("--vector-column"), "{ended:#?}");
 }
@@ -400,14 +404,16 @@ fn many_undeclared_columns_make_one_list_and_ragged_lists_are_no_vectors() {
 #[test]
 fn a_merged_table_with_a_column_of_tenants_is_advised_to_rename_it() {
     let world = world();
-    world.run("col create bird.json").with(0);
+    world.run("col create bird.json").succeeds();
     write(&world, "a.csv", format!("id,tenant\n{},wren\n", id(1)));
     let merge = format!("col restore a.csv {MERGE}");
     world
         .run(&merge)
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("hint: --column tenant=PROPERTY");
-    world.run(&format!("{merge} --column tenant=name")).with(0);
+    world
+        .run(&format!("{merge} --column tenant=name"))
+        .succeeds();
 }
 
 #[test]
@@ -418,7 +424,7 @@ fn a_sorted_table_of_an_archive_names_its_exact_values_and_not_its_index_as_keys
         "rings.csv",
         format!(",id,name,exact:name\n7,{},,12\n", id(1)),
     );
-    let ended = world.run(RINGS).with(0);
+    let ended = world.run(RINGS).succeeds();
     ended.assert_says("values of `name` come from `exact:name`");
     assert!(!ended.stderr.contains("may hold keys"), "{ended:#?}");
 }
@@ -434,7 +440,7 @@ fn a_row_without_an_id_whose_values_are_all_left_out_is_rejected() {
     write(&world, "bulk.ndjson", bulk);
     world
         .run("col restore bulk.ndjson --schema bird.json --verify --derive-ids --flat --column index=")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("2 objects cannot be restored")
         .assert_says("--column leaves out all its values (line 1)");
     assert_eq!(stored(&world).len(), 3);
@@ -442,7 +448,7 @@ fn a_row_without_an_id_whose_values_are_all_left_out_is_rejected() {
     write(&world, "rings.csv", "ring,name\n007,\n008,tit\n");
     world
         .run(&format!("{RINGS} --column ring= --name Ring"))
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("line 2: it has no id");
     assert_eq!(world.store().dump("Ring").len(), 1);
 }

@@ -17,7 +17,7 @@ fn runner(world: &World) -> Runner {
 
 #[test]
 fn the_example_backs_up_and_restores() {
-    let world = World::with(50);
+    let world = World::with_objects(50);
     let code = block_on(example::round_trip(
         &world.sandbox.url(),
         "Article",
@@ -29,7 +29,7 @@ fn the_example_backs_up_and_restores() {
 
 #[test]
 fn a_job_of_the_program_is_resumed_by_its_id() {
-    let world = World::with(100);
+    let world = World::with_objects(100);
     let listing = ("GET", "/v1/objects?class=Article");
     world.run_killed(
         "col backup Article -o out --batch-size 10",
@@ -44,7 +44,7 @@ fn a_job_of_the_program_is_resumed_by_its_id() {
 
 #[test]
 fn nothing_is_deleted_without_a_yes() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let request = Request::clear([ClearOptions::new(CollectionName::parse("Article").unwrap())]);
     let refused = block_on(runner(&world).run(&request));
     assert_eq!(

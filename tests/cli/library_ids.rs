@@ -22,7 +22,7 @@ impl Reporter for StopAtStart {
 
 #[test]
 fn a_resumed_clear_deletes_the_ids_of_each_collection() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let all = [("First", Some(2)), ("Second", Some(3)), ("Whole", None)];
     let request = Request::clear(all.map(|(name, count)| {
         world.store().fill(name, 10, 4, 1);

@@ -6,7 +6,7 @@ use support::program::{World, start};
 #[test]
 #[ignore = "thorough"]
 fn git_keeps_every_line_end_despite_autocrlf() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let files = [("job.sh", "a\n"), ("tests/data/inputs/saved.csv", "a\r\n")];
     std::fs::create_dir_all(world.at("tests/data/inputs")).unwrap();
     let attributes = (".gitattributes", include_str!("../../.gitattributes"));
@@ -21,7 +21,7 @@ fn git_keeps_every_line_end_despite_autocrlf() {
         let mut git = world.command_of("git");
         git.args(["-c", "core.autocrlf=true"])
             .args(words.split(' '));
-        start(git).wait().with(0);
+        start(git).wait().succeeds();
     }
     for (name, text) in files {
         let found = std::fs::read_to_string(world.at(&format!("clone/{name}")));

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 const SHARDS: (&str, &str) = ("PUT", "/v1/schema/Article/shards/");
 const ALIAS: (&str, &str) = ("PUT", "/v1/aliases/");
@@ -133,7 +133,7 @@ fn views(store: &Store, collection: &str) -> BTreeMap<String, u64> {
 #[test]
 #[ignore = "thorough"]
 fn no_acknowledged_write_is_lost_when_a_busy_collection_moves_and_the_copy_is_killed() {
-    let world = World::with(150);
+    let world = World::with_objects(150);
     world.store().add_alias("Current", "Article");
     let application = Application::start(&world, views(world.store(), "Article"));
     let words = format!("{COPY} --switch-alias Current --resume");
@@ -151,7 +151,7 @@ fn no_acknowledged_write_is_lost_when_a_busy_collection_moves_and_the_copy_is_ki
             application.wait();
         }
     }
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     // The application has switched to the copy.
     application.wait();
     let acknowledged = application.end();
@@ -171,7 +171,7 @@ fn a_cancelled_copy_allows_writes_again() {
         (2, Moment::Before),
         (2, Moment::After),
     ] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         let ended = world.run_killed(COPY, number, SHARDS, moment);
         let is_blocked = !world.store().read_only_shards("Article").is_empty();
         assert_eq!(
@@ -182,10 +182,10 @@ fn a_cancelled_copy_allows_writes_again() {
         let command = format!("jobs cancel {job}");
         assert!(ended.stderr.contains(&command), "{ended:#?}");
         // Any other job says so.
-        let other = world.run("col backup Article").with(0);
+        let other = world.run("col backup Article").succeeds();
         let warning = "writes to `Article` at";
         assert!(other.stderr.contains(warning), "{other:#?}");
-        world.run(&command).with(0);
+        world.run(&command).succeeds();
         assert!(world.store().read_only_shards("Article").is_empty());
     }
 }
@@ -193,25 +193,25 @@ fn a_cancelled_copy_allows_writes_again() {
 #[test]
 #[ignore = "thorough"]
 fn the_source_stays_blocked_on_request_until_the_job_is_cancelled() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let ended = world
         .run(&format!("{COPY} --leave-blocked --verify"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().read_only_shards("Article").len(), 1);
     let job = world.jobs()[0].job.to_string();
     let command = format!("jobs cancel {job}");
     assert!(ended.stderr.contains(&command), "{ended:#?}");
-    let other = world.run("col backup Article").with(0);
+    let other = world.run("col backup Article").succeeds();
     assert!(!other.stderr.contains("blocked"), "{other:#?}");
-    world.run(&command).with(0);
+    world.run(&command).succeeds();
     assert!(world.store().read_only_shards("Article").is_empty());
 }
 
 #[test]
 fn a_shard_that_was_read_only_before_stays_so() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     world.store().set_read_only("Article", true);
-    world.run(COPY).with(0);
+    world.run(COPY).succeeds();
     assert_eq!(world.store().read_only_shards("Article").len(), 1);
     world.assert_equal("Article", "Copy");
 }
@@ -239,13 +239,13 @@ fn copy_with_change_while_blocked(
 
 #[test]
 fn writes_after_a_restart_of_the_server_are_copied_by_another_pass() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let ended = copy_with_change_while_blocked(&world, |store| {
         // The server sets every shard ready when it starts.
         store.set_read_only("Article", false);
         store.fill("Article", 5, 4, 9);
     });
-    let ended = ended.with(0);
+    let ended = ended.succeeds();
     assert!(
         ended.stderr.contains("accepted writes in the meantime"),
         "{ended:#?}"
@@ -271,7 +271,7 @@ fn tenants_that_are_created_and_deleted_while_writes_are_blocked_are_followed() 
         store.add_tenant("Article", "coral", Activity::Hot);
         store.fill("Article", 6, 4, 9);
     });
-    ended.with(0);
+    ended.succeeds();
     let tenants = world.store().tenants("Copy");
     assert_eq!(tenants, world.store().tenants("Article"));
     assert!(tenants.contains_key("coral") && !tenants.contains_key("blue"));
@@ -283,7 +283,7 @@ fn tenants_that_are_created_and_deleted_while_writes_are_blocked_are_followed() 
 
 #[test]
 fn a_copy_that_takes_too_long_allows_writes_and_does_not_switch() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     world.store().add_alias("Current", "Article");
     let faults = world.sandbox.faults().clone();
     world.sandbox.on_request(move |request| {
@@ -296,7 +296,7 @@ fn a_copy_that_takes_too_long_allows_writes_and_does_not_switch() {
     });
     let words = format!("{COPY} --switch-alias Current");
     let ended = world.run(&format!("{words} --block-writes-at-most 300ms"));
-    let ended = ended.with(5);
+    let ended = ended.exits(Exit::Exhausted);
     assert!(
         ended.stderr.contains("--block-writes-at-most"),
         "{ended:#?}"
@@ -308,10 +308,10 @@ fn a_copy_that_takes_too_long_allows_writes_and_does_not_switch() {
 
 #[test]
 fn a_copy_that_would_refuse_writes_for_too_long_is_refused() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     for rest in ["", "--dry-run"] {
         let ended = world.run(&format!("{COPY} --block-writes-at-most 1us {rest}"));
-        let ended = ended.with(2);
+        let ended = ended.exits(Exit::Usage);
         assert!(
             ended.stderr.contains("--block-writes-at-most allows"),
             "{ended:#?}"
@@ -329,17 +329,19 @@ fn an_old_server_that_loses_batches_needs_a_confirmation() {
     };
     let world = World::over(settings, Store::new());
     world.store().fill("Article", 40, 4, 1);
-    let ended = world.run(COPY).with(15);
+    let ended = world.run(COPY).exits(Exit::Declined);
     assert!(ended.stderr.contains("--force"), "{ended:#?}");
-    world.run("col backup Article --block-writes").with(14);
+    world
+        .run("col backup Article --block-writes")
+        .exits(Exit::Incompatible);
     assert!(world.writes().is_empty());
-    world.run(&format!("{COPY} --force")).with(0);
+    world.run(&format!("{COPY} --force")).succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_target_that_applications_use_is_neither_deleted_nor_overwritten() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     world.store().add_alias("Current", "Article");
     let words = format!("{COPY} --switch-alias Current --force");
     world.run_killed(&words, 1, ALIAS, Moment::After);
@@ -347,13 +349,16 @@ fn a_target_that_applications_use_is_neither_deleted_nor_overwritten() {
     world.store().fill("Copy", 3, 4, 9);
     let written = world.store().dump("Copy");
     for (words, code) in [
-        (format!("jobs cancel {job} --remove-target --force"), 8),
-        (format!("{words} --restart"), 8),
-        (format!("jobs resume {job}"), 0),
-        (format!("{words} --resume"), 8),
-        (format!("{words} --merge"), 8),
+        (
+            format!("jobs cancel {job} --remove-target --force"),
+            Exit::Mismatch,
+        ),
+        (format!("{words} --restart"), Exit::Mismatch),
+        (format!("jobs resume {job}"), Exit::Done),
+        (format!("{words} --resume"), Exit::Mismatch),
+        (format!("{words} --merge"), Exit::Mismatch),
     ] {
-        let ended = world.run(&words).with(code);
+        let ended = world.run(&words).exits(code);
         assert!(!ended.stderr.contains("--merge"), "{ended:#?}");
         assert!(world.store().dump("Copy") == written, "{words}");
     }
@@ -361,25 +366,27 @@ fn a_target_that_applications_use_is_neither_deleted_nor_overwritten() {
 
 #[test]
 fn no_change_is_followed_after_the_alias_was_switched_by_hand() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let words = format!("{COPY} --switch-alias Current --resume");
     world.run_killed(&words, 1, SHARDS, Moment::Before);
     world.store().add_alias("Current", "Copy");
     world.store().fill("Copy", 3, 4, 9);
-    world.run(&words).with(8);
+    world.run(&words).exits(Exit::Mismatch);
     assert_eq!(world.store().count("Copy"), 63);
 }
 
 #[test]
 fn an_alias_of_a_third_collection_needs_a_confirmation() {
-    let world = World::with(5);
+    let world = World::with_objects(5);
     world.store().fill("Third", 5, 4, 1);
     world.store().add_alias("Current", "Third");
     let words = "col copy Article Copy --switch-alias";
-    world.run(&format!("{words} Third --retry-for 1s")).with(7);
-    world.run(&format!("{words} Current")).with(15);
+    world
+        .run(&format!("{words} Third --retry-for 1s"))
+        .exits(Exit::TargetRefused);
+    world.run(&format!("{words} Current")).exits(Exit::Declined);
     assert_eq!(world.writes().len(), 0);
-    world.run(&format!("{words} Current --force")).with(0);
+    world.run(&format!("{words} Current --force")).succeeds();
 }
 
 /// A slow machine makes the measured time only longer.
@@ -387,7 +394,7 @@ fn an_alias_of_a_third_collection_needs_a_confirmation() {
 #[ignore = "thorough"]
 fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kill() {
     for is_killed in [false, true] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         world.store().add_alias("Current", "Article");
         let words = format!("{COPY} --switch-alias Current --drain 2s --resume");
         if is_killed {
@@ -407,7 +414,7 @@ fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kil
                 *seen.lock().unwrap() = switched.lock().unwrap().elapsed();
             }
         });
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         assert!(*drained.lock().unwrap() >= Duration::from_secs(2));
         assert_eq!(ended.stderr.matches("for another 2 s").count(), 1);
         assert!(world.store().read_only_shards("Article").is_empty());
@@ -420,14 +427,14 @@ fn the_source_stays_blocked_for_the_drain_time_after_the_switch_also_after_a_kil
 fn the_report_includes_the_time_for_which_a_killed_run_left_writes_blocked() {
     const PAUSE: Duration = Duration::from_millis(300);
     for killed_at in [None, Some(SHARDS), Some(ALIAS)] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         world.store().add_alias("Current", "Article");
         let words = format!("{COPY} --switch-alias Current --drain 1ms --resume");
         if let Some(request) = killed_at {
             world.run_killed(&words, 1, request, Moment::After);
             std::thread::sleep(PAUSE);
         }
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         let says_so = ended
             .stderr
             .contains("had left writes to `Article` blocked");

@@ -1,7 +1,7 @@
 //! A server that wants a key is never taken for an empty one, and the hints say that no key was sent.
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 fn answer(world: &World, path: &str, status: u16, body: &str) {
     let fault = Fault::Status {
@@ -34,37 +34,40 @@ fn assert_asks_for(ended: Ended, flag: &str) {
 fn a_server_that_hides_its_collections_is_not_an_empty_one() {
     let world = with_admin_list();
     for (words, code) in [
-        ("col ls", 12),
-        ("config init -o b", 12),
-        ("status --from b", 13),
-        ("col backup --all -o b", 12),
-        ("health", 12),
-        ("col backup Notes -o b", 12),
+        ("col ls", Exit::Unauthorised),
+        ("config init -o b", Exit::Unauthorised),
+        ("status --from b", Exit::Difference),
+        ("col backup --all -o b", Exit::Unauthorised),
+        ("health", Exit::Unauthorised),
+        ("col backup Notes -o b", Exit::Unauthorised),
     ] {
-        assert_asks_for(world.run(words).with(code), "--api-key-file");
+        assert_asks_for(world.run(words).exits(code), "--api-key-file");
     }
     assert!(!world.path().join("config/elysiactl/config.toml").exists());
-    World::new(Settings::default()).run("col ls").with(0);
+    World::new(Settings::default()).run("col ls").succeeds();
 }
 
 #[test]
 fn an_empty_reply_in_the_place_of_the_list_is_no_outage() {
     let world = with_admin_list();
     answer(&world, "/v1/schema", 200, "");
-    let refused = world.run("col backup --all -o b").with(12);
+    let refused = world.run("col backup --all -o b").exits(Exit::Unauthorised);
     assert_eq!(world.sandbox.count("GET", "/v1/schema"), 2);
     assert_asks_for(refused, "--api-key-file");
 }
 
 #[test]
 fn the_hint_names_the_flag_for_the_server_and_for_its_way_to_sign_in() {
-    let source = World::with(3);
+    let source = World::with_objects(3);
     let oidc = World::new(Settings::default());
     let refusal = r#"{"code":401,"message":"anonymous access not enabled. Please authenticate through one of the available methods: [OIDC]"}"#;
     answer(&oidc, "/v1/", 401, refusal);
     let copy = |to: &World| source.run(&format!("col copy Article --to {}", to.sandbox.url()));
-    assert_asks_for(copy(&with_admin_list()).with(12), "--target-api-key-file");
-    assert_asks_for(copy(&oidc).with(12), "--target-token-file");
+    assert_asks_for(
+        copy(&with_admin_list()).exits(Exit::Unauthorised),
+        "--target-api-key-file",
+    );
+    assert_asks_for(copy(&oidc).exits(Exit::Unauthorised), "--target-token-file");
     let advice = "--token-file, or set `api_key_command`";
-    assert_asks_for(oidc.run("health").with(12), advice);
+    assert_asks_for(oidc.run("health").exits(Exit::Unauthorised), advice);
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_definition};
 use serde_json::Value;
 use support::program::schema::{check_line, schema};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 const PAGES: &str = "/v1/objects?class=Article";
 
@@ -94,13 +94,13 @@ fn names_in(path: &Path) -> BTreeSet<String> {
 #[test]
 #[ignore = "thorough"]
 fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboards_use() {
-    let world = World::with(230).over_rest();
+    let world = World::with_objects(230).over_rest();
     let id = world.store().dump("Article")[7].id;
     world.sandbox.faults().make_unreadable(id);
     let rule = Rule::new("GET", PAGES, When::Nth(1..=1), support::unavailable());
     world.sandbox.faults().add(rule);
     let words = "col backup Article --batch-size 40 --metrics-file jobs.prom -o";
-    world.run(&format!("{words} out")).with(3);
+    world.run(&format!("{words} out")).exits(Exit::Incomplete);
     world.sandbox.faults().clear();
     let read = || std::fs::read_to_string(world.at("jobs.prom")).unwrap();
     let found = samples(&read(), false);
@@ -126,15 +126,15 @@ fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboa
         "an incomplete backup is no success"
     );
 
-    world.run(&format!("{words} part --schema-only")).with(0);
+    world.run(&format!("{words} part --schema-only")).succeeds();
     assert_eq!(sum(&samples(&read(), false), success), 0.0);
 
-    world.run(&format!("{words} whole")).with(0);
+    world.run(&format!("{words} whole")).succeeds();
     let complete = samples(&read(), false);
     assert!(sum(&complete, success) > 1.7e9, "{complete:#?}");
     world
         .run("col copy Article Standby --sync --metrics-file jobs.prom")
-        .with(0);
+        .succeeds();
     let synced = samples(&read(), false);
     let known = found.keys().chain(complete.keys()).chain(synced.keys());
     let known: BTreeSet<&str> = known
@@ -154,14 +154,14 @@ fn the_metrics_file_equals_the_report_and_has_every_name_that_alerts_and_dashboa
 #[test]
 #[ignore = "thorough"]
 fn the_metrics_file_follows_collections_that_are_refused_or_deleted() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let mut definition = sample_definition("Refused");
     definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
     world.store().create(&definition).unwrap();
     world.store().add_tenant("Refused", "cold", Activity::Cold);
-    let backup = |file: &str, code: i32| {
+    let backup = |file: &str, code: Exit| {
         let words = format!("col backup --all -o out --metrics-file {file}.prom");
-        world.run(&words).with(code);
+        world.run(&words).exits(code);
         let text = std::fs::read_to_string(world.at(&format!("{file}.prom"))).unwrap();
         samples(&text, false)
     };
@@ -175,17 +175,17 @@ fn the_metrics_file_follows_collections_that_are_refused_or_deleted() {
         elysiactl_first_attempt_timestamp_seconds{kind=\"backup\",collection=\"Article\"} 7\n";
     std::fs::write(world.at("one.prom"), earlier).unwrap();
 
-    let found = backup("one", 6);
+    let found = backup("one", Exit::SourceRefused);
     assert_eq!(found[&series("first_attempt", "Article")], 7.0);
     assert!(found[&series("last_success", "Article")] > 1.7e9);
     assert!(found[&series("first_attempt", "Refused")] > 1.7e9);
     assert!(!found.contains_key(&series("last_success", "Refused")));
-    let other = backup("two", 6);
+    let other = backup("two", Exit::SourceRefused);
     assert!(other.keys().all(|series| !found.contains_key(series)));
 
     world.store().fill("New", 3, 4, 1);
-    world.run("col rm Article Refused --force").with(0);
-    let found = backup("one", 0);
+    world.run("col rm Article Refused --force").succeeds();
+    let found = backup("one", Exit::Done);
     let mut names = found.keys();
     assert!(names.all(|name| !name.contains("Article") && !name.contains("Refused")));
     assert!(found.contains_key(&series("last_success", "New")));
@@ -193,7 +193,7 @@ fn the_metrics_file_follows_collections_that_are_refused_or_deleted() {
 
 #[test]
 fn metrics_are_served_during_a_job_and_a_slow_scraper_does_not_delay_it() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let rule = Rule::new("GET", PAGES, When::Nth(1..=1), support::unavailable());
     world.sandbox.faults().add(rule);
     let words = "col backup Article -o out --batch-size 40 --workers 1 --metrics-listen 0";
@@ -218,7 +218,7 @@ fn metrics_are_served_during_a_job_and_a_slow_scraper_does_not_delay_it() {
     assert!(get(address, "/").0.contains("404"));
 
     world.sandbox.faults().clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     drop(slow);
 }
 
@@ -234,7 +234,7 @@ fn the_parser_of_prometheus_accepts_the_metrics() {
         let printed = support::python::with_arguments(env!("CARGO_TARGET_TMPDIR"), &arguments);
         printed.unwrap().trim().parse::<f64>().unwrap()
     };
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let rule = Rule::new("GET", PAGES, When::Nth(1..=1), support::unavailable());
     world.sandbox.faults().add(rule);
     let words = "col backup Article --batch-size 40 --workers 1 --metrics-listen 0 --metrics-file jobs.prom";
@@ -244,7 +244,7 @@ fn the_parser_of_prometheus_accepts_the_metrics() {
         "/metrics",
     );
     world.sandbox.faults().clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     let written = std::fs::read_to_string(world.at("jobs.prom")).unwrap();
     assert_eq!(retries("openmetrics.parser", &served), 1.0);
     assert_eq!(retries("parser", &written), 1.0);
@@ -252,7 +252,7 @@ fn the_parser_of_prometheus_accepts_the_metrics() {
 
 #[test]
 fn metrics_that_cannot_be_written_or_served_never_prevent_a_backup() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let listen = format!("--metrics-listen {}", taken.local_addr().unwrap());
     std::fs::write(world.at("notes"), "mine\n").unwrap();
@@ -262,7 +262,7 @@ fn metrics_that_cannot_be_written_or_served_never_prevent_a_backup() {
         ("--metrics-file notes", "is not a file with metrics"),
     ] {
         let words = format!("col backup Article -o out -q {flags}");
-        let said = world.run(&words).with(0).stderr;
+        let said = world.run(&words).succeeds().stderr;
         assert!(said.contains("warning: the job runs without"), "{said}");
         assert!(said.contains(cause) && said.lines().count() == 1, "{said}");
     }
@@ -297,7 +297,7 @@ fn a_hook_gets_the_summary_and_no_secrets() {
     let world = locked(40);
     let hook = "sh -c 'cat > summary.json; env > variables'";
     let read = |name: &str| std::fs::read_to_string(world.at(name)).unwrap();
-    let ended = run_with(&world, "col backup Article -o out", "--on-success", hook).with(0);
+    let ended = run_with(&world, "col backup Article -o out", "--on-success", hook).succeeds();
     let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
     check_line(&schema(), &summary);
     assert_eq!(summary["jobs"][0]["objects_done"], 40);
@@ -317,7 +317,8 @@ fn a_hook_gets_the_summary_and_no_secrets() {
     }
     assert!(!variables.contains("s3cret"), "{variables}");
 
-    let failed = run_with(&world, "col backup Nothing -o out", "--on-failure", hook).with(10);
+    let failed =
+        run_with(&world, "col backup Nothing -o out", "--on-failure", hook).exits(Exit::NotFound);
     let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
     assert_eq!(summary["exit_code"], 10);
     let message = summary["error"]["message"].as_str().unwrap();
@@ -344,7 +345,7 @@ fn no_hook_can_change_the_result_of_a_job() {
     .enumerate()
     {
         let words = format!("col backup Article -o out{number}");
-        let ended = run_with(&world, &words, "--on-success", hook).with(0);
+        let ended = run_with(&world, &words, "--on-success", hook).succeeds();
         assert!(
             ended.path().starts_with(format!("out{number}")),
             "{ended:#?}"
@@ -357,7 +358,7 @@ fn no_hook_can_change_the_result_of_a_job() {
         );
     }
     let failed = run_with(&world, "col backup Nothing -o out", "--on-failure", "true");
-    failed.with(10);
+    failed.exits(Exit::NotFound);
 }
 
 #[cfg(target_os = "linux")]
@@ -366,7 +367,7 @@ fn a_hook_that_hangs_is_killed_with_its_children() {
     let world = locked(3);
     let hook = "sh -c 'sleep 50 & echo $! > child; wait'";
     let words = "col backup Article -o out --hook-timeout 300ms";
-    let ended = run_with(&world, words, "--on-success", hook).with(0);
+    let ended = run_with(&world, words, "--on-success", hook).succeeds();
     assert!(
         ended
             .stderr
@@ -407,18 +408,18 @@ fn a_ping_tells_the_start_and_the_result() {
     let world = locked(3);
     let (address, paths) = service("OK");
     let url = format!("http://{address}/s3cret");
-    run_with(&world, "col backup Article -o out", "--ping-url", &url).with(0);
-    run_with(&world, "col backup Nothing -o out", "--ping-url", &url).with(10);
+    run_with(&world, "col backup Article -o out", "--ping-url", &url).succeeds();
+    run_with(&world, "col backup Nothing -o out", "--ping-url", &url).exits(Exit::NotFound);
     run_with(
         &world,
         "col backup Article -o out --dry-run",
         "--ping-url",
         &url,
     )
-    .with(0);
+    .succeeds();
     let expected = ["/s3cret/start", "/s3cret", "/s3cret/start", "/s3cret/fail"];
     assert_eq!(*paths.lock().unwrap(), expected);
-    let refused = run_with(&world, "col backup Article", "--ping-url", "s3cret").with(2);
+    let refused = run_with(&world, "col backup Article", "--ping-url", "s3cret").exits(Exit::Usage);
     assert!(!refused.stderr.contains("s3cret"), "{refused:#?}");
 }
 
@@ -427,7 +428,7 @@ fn a_ping_that_the_service_ignores_is_a_warning() {
     let world = locked(3);
     for (answer, is_ignored) in [("OK (not found)", true), ("OK", false)] {
         let url = format!("http://{}/s3cret", service(answer).0);
-        let ended = run_with(&world, "col backup Article -o out", "--ping-url", &url).with(0);
+        let ended = run_with(&world, "col backup Article -o out", "--ping-url", &url).succeeds();
         let is_reported = ended.stderr.contains("it ignored the ping");
         assert_eq!(is_reported, is_ignored, "{ended:#?}");
     }
@@ -435,22 +436,22 @@ fn a_ping_that_the_service_ignores_is_a_warning() {
 
 #[test]
 fn a_profile_has_hooks_and_a_hook_does_not_start_them_again() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
     std::os::unix::fs::symlink(world.command("").get_program(), world.at("elysiactl")).unwrap();
     let hook = "sh -c 'echo run >> runs; ./elysiactl col backup Article -o again'";
     let text = format!("[profile.default.hooks]\non_success = \"{hook}\"\n");
     std::fs::write(folder.join("config.toml"), text).unwrap();
-    world.run("col backup Article -o out").with(0);
+    world.run("col backup Article -o out").succeeds();
     assert_eq!(std::fs::read_to_string(world.at("runs")).unwrap(), "run\n");
     assert_eq!(world.archives("again").len(), 1);
 }
 
 #[test]
 fn a_running_job_can_be_watched_to_its_end() {
-    let world = World::with(230);
-    world.run("jobs watch").with(10);
+    let world = World::with_objects(230);
+    world.run("jobs watch").exits(Exit::NotFound);
     let words = "col backup Article -o out --batch-size 40 --workers 1";
     let job = world.start_held(words, 4, ("GET", PAGES));
     // The file is written once a second.
@@ -461,11 +462,11 @@ fn a_running_job_can_be_watched_to_its_end() {
     assert!(first.starts_with("backup of `Article`:  "), "{first}");
     assert!(first.contains("/230  1 worker  batches of 40  "), "{first}");
     world.sandbox.faults().clear();
-    job.wait().with(0);
-    let shown = lines.wait().with(0).stdout;
+    job.wait().succeeds();
+    let shown = lines.wait().succeeds().stdout;
     let end = "ended with exit code 0 (done): backup of `Article`, 230 objects\n";
     assert!(shown.ends_with(end), "{shown}");
-    let json = json.wait().with(0).json();
+    let json = json.wait().succeeds().json();
     let schema = schema();
     json.iter().for_each(|line| check_line(&schema, line));
     assert_eq!(json[0]["type"], "status");
@@ -478,14 +479,14 @@ fn a_running_job_can_be_watched_to_its_end() {
 
 #[test]
 fn the_death_of_a_watched_job_is_noticed() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let words = "col backup Article -o out --batch-size 40 --workers 1";
     let job = world.start_held(words, 4, ("GET", PAGES));
     let watch = world.start("jobs watch");
     watch.prints();
     let pid = job.pid();
     drop(job);
-    let shown = watch.wait().with(0).stdout;
+    let shown = watch.wait().succeeds().stdout;
     assert!(shown.contains(&format!("died: process {pid}")), "{shown}");
     assert!(shown.contains("jobs resume"), "{shown}");
 }

@@ -1,6 +1,6 @@
 //! How requests to an object store are made: region, path style, proxies and certificates come from the environment.
 
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 use crate::proxies::{Proxy, dead, run_with};
 
@@ -17,7 +17,7 @@ fn back_up(world: &World, variables: &[(&str, &str)]) -> Ended {
 
 #[test]
 fn requests_go_through_the_proxy_with_the_region_and_the_path_style_of_the_environment() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let address = dead();
     let endpoint = format!("http://{address}");
     let heads = |variables: &[(&str, &str)]| {
@@ -27,7 +27,7 @@ fn requests_go_through_the_proxy_with_the_region_and_the_path_style_of_the_envir
             ("AWS_ENDPOINT_URL", endpoint.as_str()),
             ("HTTP_PROXY", url.as_str()),
         ];
-        back_up(&world, &[&usual, variables].concat()).with(5);
+        back_up(&world, &[&usual, variables].concat()).exits(Exit::Exhausted);
         let mut heads = proxy.heads();
         heads.retain(|head| head.contains(&address));
         heads
@@ -49,7 +49,7 @@ fn requests_go_through_the_proxy_with_the_region_and_the_path_style_of_the_envir
 #[cfg(target_os = "linux")] // Apple's rules refuse the certificates of the tests.
 #[test]
 fn a_certificate_of_ones_own_is_trusted_with_aws_ca_bundle() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let folder = format!("{}/tests/cli/certificates", env!("CARGO_MANIFEST_DIR"));
     let endpoint = format!("https://localhost:{}", crate::proxies::serve_tls("signed"));
     let with = |file: &str| {
@@ -60,19 +60,19 @@ fn a_certificate_of_ones_own_is_trusted_with_aws_ca_bundle() {
         )
     };
     // The server accepts no key: whoever hears that has trusted it.
-    with("authority.pem").with(12);
-    let ended = with("names.pem").with(7);
+    with("authority.pem").exits(Exit::Unauthorised);
+    let ended = with("names.pem").exits(Exit::TargetRefused);
     assert!(
         ended.stderr.contains("hint: set AWS_CA_BUNDLE"),
         "{ended:#?}"
     );
-    let ended = with("names.key").with(2);
+    let ended = with("names.key").exits(Exit::Usage);
     assert!(ended.stderr.contains("no certificates"), "{ended:#?}");
 }
 
 #[test]
 fn a_setting_that_cannot_be_sent_is_refused_by_its_name() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let endpoint = format!("http://{}", dead());
     std::fs::write(world.path().join("token"), "s3cret\n").unwrap();
     for (name, value) in [
@@ -86,7 +86,8 @@ fn a_setting_that_cannot_be_sent_is_refused_by_its_name() {
         ("AWS_SESSION_TOKEN", "s3cret\r"),
         ("AWS_REGION", "eu west"),
     ] {
-        let ended = back_up(&world, &[("AWS_ENDPOINT_URL", &endpoint), (name, value)]).with(2);
+        let ended =
+            back_up(&world, &[("AWS_ENDPOINT_URL", &endpoint), (name, value)]).exits(Exit::Usage);
         assert!(
             ended.stderr.contains(name) && !ended.stderr.contains("s3cret"),
             "{ended:#?}"

@@ -6,7 +6,7 @@ mod results;
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::Value;
 use support::program::schema::{check_line, schema, types};
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 /// Requires that every line is JSON with the common members, and that the last one is the summary with the exit code.
 #[track_caller]
@@ -31,8 +31,8 @@ fn checked_lines(ended: &Ended) -> Vec<Value> {
 #[test]
 #[ignore = "thorough"]
 fn with_json_every_command_prints_json_lines_and_ends_with_a_summary() {
-    let world = World::with(230);
-    let archive = world.run("col backup Article -o first").with(0).path();
+    let world = World::with_objects(230);
+    let archive = world.run("col backup Article -o first").succeeds().path();
     let archive = archive.display();
     let job = world.jobs()[0].job.to_string();
 
@@ -79,7 +79,7 @@ fn with_json_every_command_prints_json_lines_and_ends_with_a_summary() {
 #[test]
 #[ignore = "thorough"]
 fn every_type_of_line_is_printed_as_the_schema_says() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let id = world.store().dump("Article")[7].id;
     world.sandbox.faults().make_unreadable(id);
     let away = Fault::Status {
@@ -91,14 +91,16 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     let rule = Rule::new("GET", pages, When::Nth(1..=1), away);
     world.sandbox.faults().add(rule);
 
-    let incomplete = world.run("col backup Article -o out --json").with(3);
+    let incomplete = world
+        .run("col backup Article -o out --json")
+        .exits(Exit::Incomplete);
     world.sandbox.faults().clear();
     let summary = incomplete.json().pop().unwrap();
     let rejects = summary["rejects_files"][0].as_str().expect("a path");
     let rejects = std::fs::read_to_string(world.at(rejects)).unwrap();
     assert!(rejects.contains(&id.to_string()), "{rejects}");
 
-    let archive = world.run("col backup Article -o whole").with(0).path();
+    let archive = world.run("col backup Article -o whole").succeeds().path();
     let archive = archive.display().to_string();
     let words = "col backup Article -o killed --batch-size 40 --workers 1 --tag a --note b --cluster-label c";
     let page = ("GET", "/v1/objects?class=Article&limit=40");
@@ -106,7 +108,7 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     let job = world.unfinished().unwrap();
     world.store().fill("Other", 3, 4, 1);
     std::fs::write(world.at("phrase"), "a long phrase of several words").unwrap();
-    let recipient = world.run("key new other").with(0).stdout;
+    let recipient = world.run("key new other").succeeds().stdout;
     let recipient = recipient.trim();
 
     let mut ends = vec![incomplete];
@@ -151,12 +153,16 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
     world
         .store()
         .advance_clock(std::time::Duration::from_mins(10));
-    ends.push(world.run("col check Article --json").with(13));
+    ends.push(
+        world
+            .run("col check Article --json")
+            .exits(Exit::Difference),
+    );
 
     let sandbox = world.start("sandbox --port 0 --json");
     sandbox.prints();
     sandbox.signal(rustix::process::Signal::TERM);
-    ends.push(sandbox.wait().with(0));
+    ends.push(sandbox.wait().succeeds());
 
     let lines = ends.iter().flat_map(checked_lines);
     let seen: std::collections::BTreeSet<String> = lines
@@ -170,15 +176,15 @@ fn every_type_of_line_is_printed_as_the_schema_says() {
 
 #[test]
 fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
-    let world = World::with(1230);
-    let lines = checked_lines(&world.run("col backup Article -o out --json").with(0));
+    let world = World::with_objects(1230);
+    let lines = checked_lines(&world.run("col backup Article -o out --json").succeeds());
     let archive = lines.last().unwrap()["archives"][0]
         .as_str()
         .unwrap()
         .to_owned();
-    world.run(&format!("col verify {archive}")).with(0);
+    world.run(&format!("col verify {archive}")).succeeds();
 
-    let rows = checked_lines(&world.run("col ls --json").with(0));
+    let rows = checked_lines(&world.run("col ls --json").succeeds());
     assert_eq!(
         (
             &rows[0]["collection"],
@@ -188,7 +194,7 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
         (&"Article".into(), &1230.into(), &Value::Null)
     );
 
-    let rows = checked_lines(&world.run("jobs ls --json").with(0));
+    let rows = checked_lines(&world.run("jobs ls --json").succeeds());
     assert_eq!(
         (
             &rows[0]["kind"],
@@ -206,16 +212,16 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
         )
     );
 
-    let shown = checked_lines(&world.run("col show Article --json").with(0));
+    let shown = checked_lines(&world.run("col show Article --json").succeeds());
     assert_eq!(
         shown[0]["definition"],
         world.store().definition("Article").unwrap()
     );
 
-    let health = checked_lines(&world.run("health --json").with(0));
+    let health = checked_lines(&world.run("health --json").succeeds());
     assert_eq!(health[0]["ready"], true);
 
-    let plan = checked_lines(&world.run("col backup Article --dry-run --json").with(0));
+    let plan = checked_lines(&world.run("col backup Article --dry-run --json").succeeds());
     assert_eq!(plan[0]["type"], "plan");
     assert_eq!(
         (&plan[0]["objects"], &plan[0]["exists"]),
@@ -226,8 +232,8 @@ fn with_json_the_archive_is_in_the_summary_and_rows_have_numbers() {
 #[test]
 #[ignore = "thorough"]
 fn quiet_prints_only_data_after_a_success_and_everything_after_a_failure() {
-    let world = World::with(30);
-    let archive = world.run("col backup Article -o first").with(0).path();
+    let world = World::with_objects(30);
+    let archive = world.run("col backup Article -o first").succeeds().path();
     for words in [
         "col backup Article -o out".to_owned(),
         format!("col restore {} --name Copy", archive.display()),
@@ -235,7 +241,7 @@ fn quiet_prints_only_data_after_a_success_and_everything_after_a_failure() {
         format!("col verify {}", archive.display()),
         "jobs prune".to_owned(),
     ] {
-        let ended = world.run(&format!("{words} -q")).with(0);
+        let ended = world.run(&format!("{words} -q")).succeeds();
         // The path of an archive and the result of a check are data.
         let is_data = ["col verify", "col backup"]
             .iter()
@@ -243,7 +249,7 @@ fn quiet_prints_only_data_after_a_success_and_everything_after_a_failure() {
         assert_eq!(ended.stderr, "", "`{words}`");
         assert_eq!(is_data, !ended.stdout.is_empty(), "`{words}`: {ended:#?}");
     }
-    let ended = world.run("col backup Nothing -q").with(10);
+    let ended = world.run("col backup Nothing -q").exits(Exit::NotFound);
     assert!(
         ended
             .stderr
@@ -254,24 +260,24 @@ fn quiet_prints_only_data_after_a_success_and_everything_after_a_failure() {
 
 #[test]
 fn a_log_file_is_appended_to_and_has_the_events_of_every_run() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     world
         .run("col backup Article -o out --log-file logs/run.log")
-        .with(1);
+        .exits(Exit::Failed);
     std::fs::create_dir(world.path().join("logs")).unwrap();
     world
         .run("col backup Article -o out --log-file logs/run.log")
-        .with(0);
+        .succeeds();
     world
         .run("col backup Nothing -o out --log-file logs/run.log")
-        .with(10);
+        .exits(Exit::NotFound);
     let log = std::fs::read_to_string(world.path().join("logs/run.log")).unwrap();
     assert!(
         log.contains("Article") && log.contains("there is no collection `Nothing`"),
         "{log}"
     );
     let words = "col backup Article -o other --log-file logs/run.json --log-format json";
-    world.run(words).with(0);
+    world.run(words).succeeds();
     let log = std::fs::read_to_string(world.path().join("logs/run.json")).unwrap();
     assert!(log.lines().count() > 1);
     for line in log.lines() {
@@ -282,33 +288,38 @@ fn a_log_file_is_appended_to_and_has_the_events_of_every_run() {
 #[test]
 #[ignore = "thorough"]
 fn messages_name_what_happens_and_say_it_once() {
-    let world = World::with(5);
+    let world = World::with_objects(5);
     let id = world.store().dump("Article")[3].id.to_string();
-    let selected = world.run(&format!("col backup Article --ids {id}")).with(0);
+    let selected = world
+        .run(&format!("col backup Article --ids {id}"))
+        .succeeds();
     assert!(
         !selected.stderr.contains("earlier attempt"),
         "{selected:#?}"
     );
 
-    let archive = world.run("col backup Article").with(0).path();
+    let archive = world.run("col backup Article").succeeds().path();
     let text = std::fs::read(world.path().join(archive)).unwrap();
     let mut document: serde_json::Value = serde_json::from_slice(&text).unwrap();
     document["objects"][3]["vector"] = serde_json::json!([1, 2]);
     let file = serde_json::json!({"schema": document["schema"], "objects": document["objects"]});
     std::fs::write(world.at("odd.json"), file.to_string()).unwrap();
-    let said = world.run("col restore odd.json --name Copy").with(3).stderr;
+    let said = world
+        .run("col restore odd.json --name Copy")
+        .exits(Exit::Incomplete)
+        .stderr;
     assert_eq!(said.matches("has 2 dimensions").count(), 1, "{said}");
     assert_eq!(said.matches("rejects.jsonl").count(), 1, "{said}");
     let said = world
         .run("col restore odd.json --name Other -v")
-        .with(3)
+        .exits(Exit::Incomplete)
         .stderr;
     assert!(
         said.contains("checking the archive of `Article`\n"),
         "{said}"
     );
 
-    let said = world.run("col rm Copy --force").with(0).stderr;
+    let said = world.run("col rm Copy --force").succeeds().stderr;
     assert!(
         said.contains("done: deletion of `Copy`") && !said.contains("clear"),
         "{said}"
@@ -317,14 +328,16 @@ fn messages_name_what_happens_and_say_it_once() {
 
 #[test]
 fn a_printed_listing_names_the_destination() {
-    let world = World::with(3);
-    world.run("col backup Article -o elsewhere").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup Article -o elsewhere").succeeds();
     for words in [
         "col restore --latest Typo",
         "col verify latest:Typo",
         "backups show 0x",
     ] {
-        let ended = world.run(&format!("{words} --from elsewhere")).with(10);
+        let ended = world
+            .run(&format!("{words} --from elsewhere"))
+            .exits(Exit::NotFound);
         let hint = "`elysiactl backups ls --from elsewhere`";
         assert!(ended.stderr.contains(hint), "{ended:#?}");
     }
@@ -333,10 +346,10 @@ fn a_printed_listing_names_the_destination() {
 #[test]
 #[ignore = "thorough"]
 fn one_file_of_a_folder_is_not_taken_for_its_archive() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let archive = world
         .run("col backup Article -o b --format jsonl")
-        .with(0)
+        .succeeds()
         .path();
     let archive = archive.display();
     let part = format!(
@@ -350,36 +363,41 @@ fn one_file_of_a_folder_is_not_taken_for_its_archive() {
     );
     let hint = format!("name its folder, `{archive}");
     for verb in ["verify", "restore --name Copy"] {
-        let ended = world.run(&format!("col {verb} {archive}/objects")).with(14);
+        let ended = world
+            .run(&format!("col {verb} {archive}/objects"))
+            .exits(Exit::Incompatible);
         assert!(ended.stderr.contains(&hint), "{ended:#?}");
     }
     for file in ["metadata.json", "manifest.json", "schema.json", &part] {
         let ended = world
             .run(&format!("col verify --reseal {archive}/{file}"))
-            .with(2);
+            .exits(Exit::Usage);
         assert!(ended.stderr.contains(&hint), "{ended:#?}");
         let ended = world.run(&format!("col verify {archive}/{file}"));
         assert!(file == part || ended.stderr.contains(&hint), "{ended:#?}");
     }
-    world.run(&format!("col verify {archive}")).with(0);
+    world.run(&format!("col verify {archive}")).succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     for name in ["A", "B", "C"] {
         world.store().fill(name, 5, 4, 1);
     }
     let plans = world
         .run("col backup A B C -o out --dry-run")
-        .with(0)
+        .succeeds()
         .stdout;
     assert_eq!(plans.matches(": 5 objects, about ").count(), 3, "{plans}");
     assert_eq!(plans.matches("  output ").count(), 1, "{plans}");
     assert!(plans.contains("\ntotal: 3 plans, 15 objects;"), "{plans}");
 
-    let said = world.run("col backup A B C -o out --verify").with(0).stderr;
+    let said = world
+        .run("col backup A B C -o out --verify")
+        .succeeds()
+        .stderr;
     assert_eq!(said.matches("done: backup of").count(), 3, "{said}");
     assert!(
         said.contains("Z total: 3 jobs done, 15 objects, "),
@@ -399,11 +417,11 @@ fn a_command_over_many_collections_prints_a_line_for_each_and_a_refusal_once() {
 
 #[test]
 fn an_unknown_distance_in_a_file_is_refused_before_a_collection_is_created() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let schema = serde_json::json!({"class": "Odd", "vectorIndexConfig": {"distance": "euclid"}});
     let file = serde_json::json!({"schema": schema, "objects": []});
     std::fs::write(world.at("odd.json"), file.to_string()).unwrap();
-    let said = world.run("col restore odd.json").with(2).stderr;
+    let said = world.run("col restore odd.json").exits(Exit::Usage).stderr;
     assert!(
         said.contains("the distance `euclid` does not exist"),
         "{said}"

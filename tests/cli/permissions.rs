@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const ALL: [&str; 13] = [
     "read_collections",
@@ -66,9 +66,11 @@ fn a_missing_permission_is_found_before_the_first_change() {
     ] {
         let world = world(action, "*");
         let words = format!("{words} --api-key-file key");
-        world.run("col backup Article --api-key-file key").with(0);
-        let dry = world.run(&format!("{words} --dry-run")).with(0);
-        let refused = world.run(&words).with(12);
+        world
+            .run("col backup Article --api-key-file key")
+            .succeeds();
+        let dry = world.run(&format!("{words} --dry-run")).succeeds();
+        let refused = world.run(&words).exits(Exit::Unauthorised);
         for ended in [dry, refused] {
             assert!(ended.stderr.contains(action), "{ended:#?}");
         }
@@ -79,9 +81,13 @@ fn a_missing_permission_is_found_before_the_first_change() {
 #[test]
 #[ignore = "thorough"]
 fn only_a_pattern_that_cannot_match_refuses() {
-    for (pattern, code) in [("Article", 12), ("(Article|Copy)", 0), (".*", 0)] {
+    for (pattern, code) in [
+        ("Article", Exit::Unauthorised),
+        ("(Article|Copy)", Exit::Done),
+        (".*", Exit::Done),
+    ] {
         let words = format!("{MOVE} --api-key-file key");
-        world("", pattern).run(&words).with(code);
+        world("", pattern).run(&words).exits(code);
     }
 }
 
@@ -89,7 +95,7 @@ fn only_a_pattern_that_cannot_match_refuses() {
 fn a_backup_of_all_collections_warns_if_the_key_may_not_see_all() {
     for (pattern, warns) in [("*", false), ("Art*", true)] {
         let words = "col backup --all --api-key-file key --json";
-        let ended = world("", pattern).run(words).with(0);
+        let ended = world("", pattern).run(words).succeeds();
         let summary = ended.stdout.lines().last().unwrap();
         assert_eq!(
             summary.contains("only some collections"),
@@ -101,8 +107,8 @@ fn a_backup_of_all_collections_warns_if_the_key_may_not_see_all() {
 
 #[test]
 fn a_key_that_cannot_see_aliases_deletes_no_unfinished_target() {
-    let source = World::with(5);
-    let archive = source.run("col backup Article").with(0).path();
+    let source = World::with_objects(5);
+    let archive = source.run("col backup Article").succeeds().path();
     let archive = source.path().join(archive);
     let world = world("", "*");
     let words = format!(
@@ -118,10 +124,10 @@ fn a_key_that_cannot_see_aliases_deletes_no_unfinished_target() {
         format!("{words} --restart --force"),
         format!("jobs cancel {job} --remove-target --force --api-key-file key"),
     ] {
-        let ended = world.run(&words).with(8);
+        let ended = world.run(&words).exits(Exit::Mismatch);
         assert!(ended.stderr.contains("read_aliases"), "{ended:#?}");
         assert_eq!(world.store().count("Copy"), written);
     }
-    let resumed = world.run(&format!("{words} --resume")).with(0);
+    let resumed = world.run(&format!("{words} --resume")).succeeds();
     assert!(resumed.stderr.contains("cannot check"), "{resumed:#?}");
 }

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use elysiactl::sandbox::{Fault, Rule, When};
-use support::program::{Moment, World, start};
+use support::program::{Exit, Moment, World, start};
 use support::sample;
 
 fn piped(world: &World, words: &str, output: &str) -> support::program::Ended {
@@ -31,21 +31,21 @@ fn left(world: &World) -> usize {
 #[test]
 #[ignore = "thorough"]
 fn a_collection_goes_through_a_pipe_and_comes_back() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     for flags in ["", "-z --verify", "--compression zstd", "--compression lz4"] {
         let words = format!("col backup Article -o - {flags}");
-        piped(&world, &words, "piped").with(0);
+        piped(&world, &words, "piped").succeeds();
         assert_eq!(left(&world), 0);
-        restored(&world, "col restore - --name Copy --verify", "piped").with(0);
+        restored(&world, "col restore - --name Copy --verify", "piped").succeeds();
         world.assert_equal("Article", "Copy");
         assert_eq!(left(&world), 0);
-        world.run("col rm Copy --force").with(0);
+        world.run("col rm Copy --force").succeeds();
     }
 }
 
 #[test]
 fn a_pipe_that_breaks_is_an_error() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let mut command = world.command("col backup Article -o -");
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -58,18 +58,18 @@ fn a_pipe_that_breaks_is_an_error() {
         "{said}"
     );
     assert_eq!((left(&world), world.unfinished()), (0, None));
-    let jobs = world.run("jobs ls --json").with(0).json();
+    let jobs = world.run("jobs ls --json").succeeds().json();
     assert_eq!(
         (&jobs[0]["status"], &jobs[0]["exit_code"]),
         (&"failed".into(), &1.into())
     );
-    let unfinished = world.run("jobs ls --unfinished --json").with(0);
+    let unfinished = world.run("jobs ls --unfinished --json").succeeds();
     assert_eq!(unfinished.json().len(), 1, "only the summary");
 }
 
 #[test]
 fn a_dry_run_creates_nothing_for_the_archive() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let mut command = world.command("col backup Article -o - --dry-run");
     command.stdout(File::create(world.path().join("plan")).unwrap());
     assert_eq!(command.status().unwrap().code(), Some(0));
@@ -84,19 +84,23 @@ const DEFINITION: &str = r#"{"class":"A","properties":[{"name":"title","dataType
 fn tables_on_standard_input_are_recognised_by_their_header() {
     let id = "00000000-0000-4000-8000-000000000001";
     for (text, flags, code) in [
-        (format!("id,title\n{id},a\n"), "", 0),
-        (format!("title\tuuid\na\t{id}\n"), "", 0),
-        (format!("key;title\n{id};a\n"), "--id-column key", 0),
-        ("title,n\na,1\n".to_owned(), "", 14),
+        (format!("id,title\n{id},a\n"), "", Exit::Done),
+        (format!("title\tuuid\na\t{id}\n"), "", Exit::Done),
+        (
+            format!("key;title\n{id};a\n"),
+            "--id-column key",
+            Exit::Done,
+        ),
+        ("title,n\na,1\n".to_owned(), "", Exit::Incompatible),
     ] {
-        let world = World::with(1);
+        let world = World::with_objects(1);
         std::fs::write(world.path().join("schema.json"), DEFINITION).unwrap();
         std::fs::write(world.path().join("table"), &text).unwrap();
         let words = format!("col restore - --schema schema.json {flags}");
-        let ended = restored(&world, &words, "table").with(code);
+        let ended = restored(&world, &words, "table").exits(code);
         assert_eq!(
             world.store().count("A"),
-            usize::from(code == 0),
+            usize::from(code == Exit::Done),
             "{ended:#?}"
         );
     }
@@ -104,8 +108,8 @@ fn tables_on_standard_input_are_recognised_by_their_header() {
 
 #[test]
 fn errors_about_standard_input_do_not_name_its_copy() {
-    let world = World::with(130);
-    piped(&world, "col backup Article -o - -z", "whole").with(0);
+    let world = World::with_objects(130);
+    piped(&world, "col backup Article -o - -z", "whole").succeeds();
     let whole = std::fs::read(world.path().join("whole")).unwrap();
     for (bytes, says) in [
         (
@@ -129,15 +133,15 @@ fn errors_about_standard_input_do_not_name_its_copy() {
         }
     }
     std::fs::write(world.path().join("input"), &whole[..whole.len() * 3 / 4]).unwrap();
-    restored(&world, "col verify - --salvage saved", "input").with(3);
+    restored(&world, "col verify - --salvage saved", "input").exits(Exit::Incomplete);
     assert_eq!((world.archives("saved").len(), left(&world)), (1, 0));
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_restore_from_a_pipe_continues_after_a_crash() {
-    let world = World::with(230);
-    piped(&world, "col backup Article -o -", "piped").with(0);
+    let world = World::with_objects(230);
+    piped(&world, "col backup Article -o -", "piped").succeeds();
     let words = "col restore - --name Copy --batch-size 40 --workers 1";
     let mut command = world.command(words);
     command.stdin(Stdio::from(File::open(world.path().join("piped")).unwrap()));
@@ -145,14 +149,14 @@ fn a_restore_from_a_pipe_continues_after_a_crash() {
     assert_eq!(killed.signal, Some(9), "{killed:#?}");
     assert_eq!(left(&world), 1);
     let job = world.unfinished().unwrap();
-    restored(&world, &format!("{words} --resume"), "piped").with(0);
+    restored(&world, &format!("{words} --resume"), "piped").succeeds();
     assert_eq!((world.unfinished(), left(&world)), (None, 0), "{job}");
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn an_archive_is_not_written_into_nothing() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let mut command = world.command("col backup Article -o -");
     command.stdout(Stdio::null());
     let output = command.output().unwrap();
@@ -166,11 +170,11 @@ fn an_archive_is_not_written_into_nothing() {
 
 #[test]
 fn what_does_not_fit_through_a_pipe_is_refused() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     for flags in ["--format parquet", "--resume", "--keep-last 3", "Other"] {
         let ended = world
             .run(&format!("col backup Article -o - {flags}"))
-            .with(2);
+            .exits(Exit::Usage);
         assert_eq!(ended.stdout, "", "{flags}");
     }
     let ended = world.run("col restore -");
@@ -181,7 +185,7 @@ fn what_does_not_fit_through_a_pipe_is_refused() {
 
 /// A collection whose document has several frames.
 fn large() -> World {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     world.store().fill("Article", 500, 1_024, 1);
     world
 }
@@ -206,11 +210,15 @@ fn objects_reach_the_reader_before_the_collection_is_read() {
     child.wait().unwrap();
     world.sandbox.faults().clear();
     assert!(output.metadata().unwrap().len() > 1 << 20);
-    world.run("col restore ./piped --name Copy").with(13);
-    world.run("col verify ./piped --salvage saved").with(3);
+    world
+        .run("col restore ./piped --name Copy")
+        .exits(Exit::Difference);
+    world
+        .run("col verify ./piped --salvage saved")
+        .exits(Exit::Incomplete);
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs resume {job}")).with(2);
-    world.run(&format!("jobs cancel {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).exits(Exit::Usage);
+    world.run(&format!("jobs cancel {job}")).succeeds();
 }
 
 #[test]
@@ -219,7 +227,7 @@ fn a_streamed_document_has_its_count_at_the_end_and_tells_of_changes() {
     let world = large();
     let store = world.store().clone();
     world.at_request(9, PAGES, move || store.fill("Article", 20, 1_024, 2));
-    piped(&world, STREAM, "piped").with(0);
+    piped(&world, STREAM, "piped").succeeds();
     let text = std::fs::read_to_string(world.path().join("piped")).unwrap();
     let document: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(document["metadata"]["version"], "1.1");
@@ -236,8 +244,8 @@ fn a_streamed_document_has_its_count_at_the_end_and_tells_of_changes() {
 #[test]
 #[ignore = "thorough"]
 fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
-    let world = World::with(2);
-    piped(&world, STREAM, "piped").with(0);
+    let world = World::with_objects(2);
+    piped(&world, STREAM, "piped").succeeds();
     let path = world.path().join("piped");
     let whole = std::fs::read(&path).unwrap();
     for at in sample::one_in(13, 0..whole.len()) {
@@ -253,14 +261,14 @@ fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
         .unwrap()
         .replace(r#""title":""#, r#""title":"x"#);
     std::fs::write(&path, edited).unwrap();
-    world.run("col verify ./piped --reseal").with(0);
-    world.run("col restore ./piped --name Copy").with(0);
+    world.run("col verify ./piped --reseal").succeeds();
+    world.run("col restore ./piped --name Copy").succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn neither_a_stalled_reader_nor_a_killed_run_keeps_writes_blocked() {
-    let world = World::with(400);
+    let world = World::with_objects(400);
     let words = format!("{STREAM} --block-writes");
     let (_reader, writer) = std::io::pipe().unwrap();
     let mut command = world.command(&format!("{words} --block-writes-at-most 1s"));
@@ -270,7 +278,7 @@ fn neither_a_stalled_reader_nor_a_killed_run_keeps_writes_blocked() {
     );
     assert!(world.store().read_only_shards("Article").is_empty());
     world.run_killed(&words, 2, PAGES, Moment::Before);
-    piped(&world, &words, "piped").with(0);
+    piped(&world, &words, "piped").succeeds();
     assert!(world.store().read_only_shards("Article").is_empty());
     assert_eq!(world.unfinished(), None);
 }

@@ -16,7 +16,7 @@ pub fn plan(world: &World, words: &str) -> String {
         names
     };
     let before = names();
-    let ended = world.run(&format!("{words} --dry-run")).with(0);
+    let ended = world.run(&format!("{words} --dry-run")).succeeds();
     assert_eq!(ended.stderr, "", "{ended:#?}");
     assert_eq!(world.writes(), writes, "`{words}` changed something");
     assert_eq!(
@@ -29,7 +29,7 @@ pub fn plan(world: &World, words: &str) -> String {
 
 #[test]
 fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
-    let world = World::with(1250).over_rest();
+    let world = World::with_objects(1250).over_rest();
     assert_eq!(
         plan(&world, "col backup Article -o vault --schema-only -z"),
         "back up collection `Article`\n  \
@@ -62,8 +62,8 @@ fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
 
 #[test]
 fn the_dry_run_of_a_restore_prints_the_plan_and_changes_nothing() {
-    let world = World::with(1250).over_rest();
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(1250).over_rest();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let archive = archive.display();
 
     assert_eq!(
@@ -109,7 +109,7 @@ fn the_dry_run_of_a_restore_prints_the_plan_and_changes_nothing() {
 
 #[test]
 fn the_dry_run_of_a_clear_prints_the_plan_with_the_method_and_changes_nothing() {
-    let world = World::with(1250);
+    let world = World::with_objects(1250);
     assert_eq!(
         plan(&world, "col clear Article"),
         "clear collection `Article`\n  \
@@ -163,11 +163,11 @@ fn size_in(plan: &str) -> f64 {
 #[test]
 #[ignore = "thorough"]
 fn the_size_estimate_of_a_dry_run_is_close_to_the_size_of_the_archive() {
-    let world = World::with(1250);
+    let world = World::with_objects(1250);
     for flags in ["", "-z", "--format jsonl", "--skip-vectors"] {
         let words = format!("col backup Article -o out {flags} --batch-size 500");
         let estimated = size_in(&plan(&world, &words));
-        let archive = world.run(&words).with(0).path();
+        let archive = world.run(&words).succeeds().path();
         let found = world.size(&archive) as f64;
         assert!(
             (estimated / found - 1.0).abs() < 0.2,
@@ -179,7 +179,7 @@ fn the_size_estimate_of_a_dry_run_is_close_to_the_size_of_the_archive() {
 
 #[test]
 fn a_dry_run_reports_that_the_sample_cannot_be_read() {
-    let world = World::with(3).over_rest();
+    let world = World::with_objects(3).over_rest();
     world.sandbox.faults().add(Rule::new(
         "GET",
         "/v1/objects",
@@ -199,9 +199,9 @@ fn a_dry_run_reports_that_the_sample_cannot_be_read() {
 
 #[test]
 fn a_dry_run_with_json_is_a_plan_and_a_summary() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     for words in ["col backup Article", "col clear Article"] {
-        let ended = world.run(&format!("{words} --dry-run --json")).with(0);
+        let ended = world.run(&format!("{words} --dry-run --json")).succeeds();
         let types: Vec<_> = ended
             .json()
             .iter()
@@ -215,10 +215,10 @@ fn a_dry_run_with_json_is_a_plan_and_a_summary() {
 #[test]
 #[ignore = "thorough"]
 fn plans_name_aliases_and_the_backup_before_a_clear() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let alias = "col copy Article Next --switch-alias Current";
-    world.run(alias).with(0);
-    let archive = world.run("col backup Next").with(0).path();
+    world.run(alias).succeeds();
+    let archive = world.run("col backup Next").succeeds().path();
     let restore = format!("col restore {} --name Other", archive.display());
     for (words, row, value) in [
         (
@@ -239,7 +239,7 @@ fn plans_name_aliases_and_the_backup_before_a_clear() {
         ),
         ("col clear Next --backup-to safe", "backup to", "safe"),
     ] {
-        let shown = world.run(&format!("{words} --dry-run")).with(0).stdout;
+        let shown = world.run(&format!("{words} --dry-run")).succeeds().stdout;
         let mut rows = shown
             .lines()
             .filter_map(|line| line.trim().strip_prefix(row));

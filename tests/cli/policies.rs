@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Dumped, sample_id};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 const OBJECTS: usize = 60;
 const CHANGED: usize = 4;
@@ -27,8 +27,8 @@ fn change(world: &World) {
 
 /// The target with changed objects and others of its own, and the words that write `Article` into it.
 fn restore_and_copy() -> [(World, World, String); 2] {
-    let archived = World::with(OBJECTS);
-    archived.run("col backup Article -o out").with(0);
+    let archived = World::with_objects(OBJECTS);
+    archived.run("col backup Article -o out").succeeds();
     let archive = archived.archives("out").remove(0);
     let path = archived.at(&format!("out/{archive}"));
     let target = || {
@@ -79,7 +79,7 @@ fn existing_objects_are_overwritten_kept_or_refused_and_counted_by_kind() {
     ] {
         for (target, _source, command) in restore_and_copy() {
             let command = format!("{command} --merge --force --on-conflict {policy}");
-            let ended = target.run(&command).with(0);
+            let ended = target.run(&command).succeeds();
             assert!(ended.stderr.contains(words), "{policy}: {ended:#?}");
             let objects = target.store().dump("Article");
             assert_eq!(
@@ -87,7 +87,9 @@ fn existing_objects_are_overwritten_kept_or_refused_and_counted_by_kind() {
                 (OBJECTS + 5, left),
                 "{policy}"
             );
-            let verified = target.run(&format!("{command} --verify --restart")).with(0);
+            let verified = target
+                .run(&format!("{command} --verify --restart"))
+                .succeeds();
             assert!(verified.stderr.contains("equal"), "{verified:#?}");
         }
     }
@@ -100,7 +102,7 @@ fn a_conflict_stops_the_job_before_anything_is_written() {
         let command = format!("{command} --merge --force --on-conflict fail");
         let before = target.store().dump("Article");
         for words in [format!("{command} --dry-run"), command.clone()] {
-            let ended = target.run(&words).with(7);
+            let ended = target.run(&words).exits(Exit::TargetRefused);
             assert!(ended.stderr.contains("differ"), "{ended:#?}");
         }
         assert!(target.store().dump("Article") == before);
@@ -118,7 +120,7 @@ fn equal_objects_are_no_conflict() {
             "col copy Article Article --url {} --target-url {} --merge --force --on-conflict fail",
             urls.0, urls.1
         );
-        target.run(&command).with(0);
+        target.run(&command).succeeds();
         let batches = |path: &String| path.contains("/objects");
         let writes: Vec<String> = target.writes().into_iter().filter(batches).collect();
         // The flush is the dry run of a deletion.
@@ -132,9 +134,9 @@ fn equal_objects_are_no_conflict() {
 
 #[test]
 fn the_policy_needs_a_merge() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let ended = world
         .run("col copy Article Copy --on-conflict skip")
-        .with(2);
+        .exits(Exit::Usage);
     assert!(ended.stderr.contains("--merge"), "{ended:#?}");
 }

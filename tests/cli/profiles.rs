@@ -1,6 +1,6 @@
 //! A profile that holds its backups, `config init`, and `backups rm`.
 
-use support::program::{Moment, Pty, World, start};
+use support::program::{Exit, Moment, Pty, World, start};
 
 const FILE: &str = "config/elysiactl/config.toml";
 
@@ -11,7 +11,7 @@ fn write(world: &World, text: &str) {
 
 /// The lines of `keys` start at line 6.
 fn world_with(keys: &str) -> World {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let url = world.sandbox.url();
     write(
         &world,
@@ -31,14 +31,14 @@ fn every_command_finds_the_archives_of_the_profile() {
     for name in ["Aside", "Other"] {
         world.store().fill(name, 1, 4, 1);
     }
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     assert_eq!(world.archives("vault").len(), 1);
-    let listed = world.run("backups ls --json").with(0).json().remove(0);
+    let listed = world.run("backups ls --json").succeeds().json().remove(0);
     assert!(
         listed["cluster"] == "prod" && listed["status"] == "verified" && listed["is_base"] == true,
         "{listed}"
     );
-    world.run("backups check").with(13);
+    world.run("backups check").exits(Exit::Difference);
     for words in [
         "backups drill --same-cluster",
         "backups check",
@@ -50,19 +50,21 @@ fn every_command_finds_the_archives_of_the_profile() {
         "col backup Other --format json",
         "col backup Other --schema-only",
     ] {
-        world.run(words).with(0);
+        world.run(words).succeeds();
     }
     world.assert_equal("Article", "Copy");
-    world.run("backups prune --retire --force").with(2);
-    world.run("backups ls -P typo").with(2);
+    world
+        .run("backups prune --retire --force")
+        .exits(Exit::Usage);
+    world.run("backups ls -P typo").exits(Exit::Usage);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn retention_holds_only_for_its_own_server_and_destination() {
     let world = world_with("keep_last = 1\nkeep_tags = ['hold']");
-    let other = World::with(3);
-    world.run("col backup --tag hold").with(0);
+    let other = World::with_objects(3);
+    world.run("col backup --tag hold").succeeds();
     for words in [
         "col backup",
         "col backup -o ./vault/",
@@ -70,22 +72,24 @@ fn retention_holds_only_for_its_own_server_and_destination() {
         "col backup -o aside",
         "backups prune --from aside --force",
     ] {
-        world.run(words).with(0);
+        world.run(words).succeeds();
     }
     assert_eq!(
         ["vault", "aside"].map(|it| world.archives(it).len()),
         [2, 2]
     );
     let url = other.sandbox.url();
-    world.run(&format!("col backup --url {url}")).with(2);
+    world
+        .run(&format!("col backup --url {url}"))
+        .exits(Exit::Usage);
     world
         .run(&format!("col backup Article --url {url}"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.archives("backups").len(), 1);
-    world.run("col backup --keep-last 2").with(0);
+    world.run("col backup --keep-last 2").succeeds();
     world
         .run("col clear Article --backup-to vault --force")
-        .with(0);
+        .succeeds();
     assert_eq!(world.archives("vault").len(), 4);
 }
 
@@ -93,7 +97,7 @@ fn retention_holds_only_for_its_own_server_and_destination() {
 #[ignore = "thorough"]
 fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
     let world = world_with("keep_last = 1\nkeep_within = '9d'\nkeep_jobs = '2d'");
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world.run_killed(
         "col backup --batch-size 2 --workers 1",
         2,
@@ -102,9 +106,9 @@ fn a_resumed_night_keeps_what_every_rule_keeps_and_old_jobs_go() {
     );
     world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-        .with(0);
+        .succeeds();
     world.pass_hours(72);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     assert_eq!((world.archives("vault").len(), world.jobs().len()), (3, 1));
 }
 
@@ -115,7 +119,7 @@ fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
         let world = world_with("keep_jobs = '1s'");
         let vault = world.at("vault");
         let share = world.at("share");
-        world.run("col backup -q").with(0);
+        world.run("col backup -q").succeeds();
         std::fs::rename(&vault, &share).unwrap();
         if mount_point != "no folder" {
             std::fs::create_dir(&vault).unwrap();
@@ -137,23 +141,23 @@ fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
             "col backup Article",
             "col backup --dry-run",
         ] {
-            let ended = world.run(words).with(10);
+            let ended = world.run(words).exits(Exit::NotFound);
             assert!(
                 ended.stderr.contains("is gone with its archives"),
                 "{ended:#?}"
             );
         }
-        world.run("config init --force").with(10);
+        world.run("config init --force").exits(Exit::NotFound);
         assert_eq!(world.archives("vault"), before);
         assert_eq!(
             world.path().join("vault").exists(),
             mount_point != "no folder"
         );
-        world.run("col backup -o elsewhere").with(0);
+        world.run("col backup -o elsewhere").succeeds();
 
         let _ = std::fs::remove_dir_all(&vault);
         std::fs::rename(&share, &vault).unwrap();
-        world.run("col backup -q").with(0);
+        world.run("col backup -q").succeeds();
         assert_eq!(world.archives("vault").len(), 2);
     }
 }
@@ -163,33 +167,35 @@ fn a_night_fails_while_the_destination_of_the_profile_is_not_mounted() {
 fn a_destination_starts_over_on_purpose_or_with_a_new_state_directory() {
     let world = world_with("");
     let lose = |folder| std::fs::remove_dir_all(world.at(folder)).unwrap();
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     lose("vault");
-    let refused = world.run("col backup").with(10).stderr;
+    let refused = world.run("col backup").exits(Exit::NotFound).stderr;
     let (_, hint) = refused.split_once("run `elysiactl ").unwrap();
-    world.run(hint.split('`').next().unwrap()).with(0);
-    world.run("col backup").with(0);
+    world.run(hint.split('`').next().unwrap()).succeeds();
+    world.run("col backup").succeeds();
 
     lose("vault");
-    let ended = world.run("config init --force -o vault").with(0);
+    let ended = world.run("config init --force -o vault").succeeds();
     assert!(ended.stderr.contains("start over"), "{ended:#?}");
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
 
     lose("vault");
     lose("state");
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_destination_that_was_copied_or_emptied_by_a_prune_is_not_gone() {
     let world = world_with("collections = 'Article'");
-    world.run("col backup").with(0);
-    world.run("backups prune Article --retire --force").with(0);
+    world.run("col backup").succeeds();
+    world
+        .run("backups prune Article --retire --force")
+        .succeeds();
     assert_eq!(world.archives("vault"), [""; 0]);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     std::fs::remove_dir_all(world.at("vault/.runs")).unwrap();
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
 }
 
 #[test]
@@ -198,7 +204,7 @@ fn variables_win_and_are_shown_as_origins() {
     let run = |words, verify| {
         let mut command = world.command(words);
         command.env("ELYSIACTL_VERIFY", verify);
-        start(command).wait().with(0)
+        start(command).wait().succeeds()
     };
     run("col backup", "1");
     assert!(run("col backup", "0").stderr.contains("deletes nothing"));
@@ -221,7 +227,7 @@ fn a_mistake_in_the_table_stops_the_commands_that_would_use_it() {
     ] {
         let world = world_with(keys);
         for words in ["col backup", "col backup Article", "backups prune --force"] {
-            let ended = world.run(words).with(2);
+            let ended = world.run(words).exits(Exit::Usage);
             assert!(ended.stderr.contains(said), "{ended:#?}");
         }
     }
@@ -229,12 +235,12 @@ fn a_mistake_in_the_table_stops_the_commands_that_would_use_it() {
 
 #[test]
 fn init_keeps_the_file_stores_no_secret_and_gives_a_verified_night() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let before = "# Mine\n[profile.other]\naccess = 'read'  # careful\n#protect = []\n";
     write(&world, before);
     std::fs::write(world.at("header"), "hush").unwrap();
-    let public = world.run("key new key").with(0).stdout;
-    let ended = world.run(&format!("config init -P prod -o vault --header X-A=@header --decrypt-with key --encrypt-to {public}")).with(0);
+    let public = world.run("key new key").succeeds().stdout;
+    let ended = world.run(&format!("config init -P prod -o vault --header X-A=@header --decrypt-with key --encrypt-to {public}")).succeeds();
     let cron = ended.stdout.lines().last().unwrap();
     assert!(
         cron.starts_with("30 2 * * * ") && cron.contains(" col backup --profile prod "),
@@ -245,17 +251,17 @@ fn init_keeps_the_file_stores_no_secret_and_gives_a_verified_night() {
         text.starts_with(before) && !text.contains("hush") && !text.contains("SECRET"),
         "{text}"
     );
-    world.run("status -P prod").with(13);
+    world.run("status -P prod").exits(Exit::Difference);
     let night = std::process::Command::new("/bin/sh")
         .args(["-c", &cron[11..]])
         .env_clear()
         .output()
         .unwrap();
     assert!(night.status.success(), "{night:?}");
-    world.run("-P prod status").with(0);
+    world.run("-P prod status").succeeds();
     assert!(world.run("backups ls -P prod").stdout.contains("encrypted"));
-    world.run("config init -P prod -o moved").with(2);
-    world.run("config init -P prod -o moved --force").with(0);
+    world.run("config init -P prod -o moved").exits(Exit::Usage);
+    world.run("config init -P prod -o moved --force").succeeds();
     assert_eq!(
         std::fs::read_to_string(world.at(FILE)).unwrap(),
         text.replace("/vault", "/moved")
@@ -264,11 +270,11 @@ fn init_keeps_the_file_stores_no_secret_and_gives_a_verified_night() {
 
 #[test]
 fn init_names_every_failure_and_writes_nothing() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     std::fs::write(world.at("file"), "").unwrap();
     let ended = world
         .run("config init -o file/below --encrypt-to nobody --header X-A=hush --json")
-        .with(2);
+        .exits(Exit::Usage);
     let mut lines = ended.json();
     lines.retain(|it| it["is_problem"] == true && it["remedy"].is_string());
     assert_eq!(
@@ -280,14 +286,14 @@ fn init_names_every_failure_and_writes_nothing() {
 
 #[test]
 fn init_asks_only_at_a_terminal() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let mut terminal = Pty::open();
-    world.run("config init").with(2);
+    world.run("config init").exits(Exit::Usage);
     let mut command = world.command("config init");
     command.env_remove("WEAVIATE_URL").stdin(terminal.end());
     terminal.types(&format!("{}\n\n~/vault\n", world.sandbox.url()));
-    start(command).wait().with(0);
-    world.run("col backup").with(0);
+    start(command).wait().succeeds();
+    world.run("col backup").succeeds();
     assert_eq!(world.archives("vault").len(), 1);
 }
 
@@ -296,7 +302,10 @@ fn init_asks_only_at_a_terminal() {
 fn rm_deletes_one_archive_and_none_that_is_protected() {
     let world = world_with("differential = true\nkeep_last = 9\nkeep_tags = 'hold'");
     let [base, held, spare, _, last] = ["a", "hold", "b", "c", "d"].map(|tag| {
-        let path = world.run(&format!("col backup --tag {tag}")).with(0).path();
+        let path = world
+            .run(&format!("col backup --tag {tag}"))
+            .succeeds()
+            .path();
         format!("backups rm {}", path.file_name().unwrap().display())
     });
     for (words, why) in [
@@ -304,12 +313,16 @@ fn rm_deletes_one_archive_and_none_that_is_protected() {
         (held, "a tag"),
         (last, "the last complete"),
     ] {
-        let ended = world.run(&format!("{words} --force")).with(2);
+        let ended = world.run(&format!("{words} --force")).exits(Exit::Usage);
         assert!(ended.stderr.contains(why), "{ended:#?}");
     }
-    world.run(&spare).with(15);
-    for (flag, code) in [("--dry-run", 0), ("--force", 0), ("--force", 10)] {
-        world.run(&format!("{spare} {flag}")).with(code);
+    world.run(&spare).exits(Exit::Declined);
+    for (flag, code) in [
+        ("--dry-run", Exit::Done),
+        ("--force", Exit::Done),
+        ("--force", Exit::NotFound),
+    ] {
+        world.run(&format!("{spare} {flag}")).exits(code);
     }
     assert_eq!(
         world.run("backups ls").stdout.matches("verified").count(),

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 /// An HTTP proxy that forwards requests, opens tunnels, and records the head of each request.
 pub struct Proxy {
@@ -91,7 +91,7 @@ pub fn dead() -> String {
 
 #[test]
 fn rest_uses_a_proxy_with_credentials_and_needs_no_system_certificates() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let proxy = Proxy::open(Some("bWU6czNAY3JldA=="));
     let url = format!("http://me:s3%40cret@{}", proxy.address);
     let ended = run_with(
@@ -104,7 +104,7 @@ fn rest_uses_a_proxy_with_credentials_and_needs_no_system_certificates() {
             ("SSL_CERT_DIR", "/nonexistent"),
         ],
     )
-    .with(0);
+    .succeeds();
     assert!(!format!("{ended:?}").contains("cret"), "{ended:#?}");
     let heads = proxy.heads();
     assert!(
@@ -115,11 +115,11 @@ fn rest_uses_a_proxy_with_credentials_and_needs_no_system_certificates() {
 
 #[test]
 fn a_proxy_that_rejects_the_credentials_is_reported_without_a_retry() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let proxy = Proxy::open(Some("bWU6czNAY3JldA=="));
     for credentials in ["", "me:wrongs3cret@"] {
         let url = format!("http://{credentials}{}", proxy.address);
-        let ended = run_with(&world, "col ls", &[("HTTP_PROXY", &url)]).with(12);
+        let ended = run_with(&world, "col ls", &[("HTTP_PROXY", &url)]).exits(Exit::Unauthorised);
         let said = format!(
             "the proxy http://{} (HTTP_PROXY) does not accept its credentials",
             proxy.address
@@ -131,20 +131,20 @@ fn a_proxy_that_rejects_the_credentials_is_reported_without_a_retry() {
 
 #[test]
 fn no_proxy_with_an_asterisk_applies_to_ip_addresses() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let proxy = format!("http://{}", dead());
     for name in ["NO_PROXY", "no_proxy"] {
-        run_with(&world, "col ls", &[("ALL_PROXY", &proxy), (name, "*")]).with(0);
+        run_with(&world, "col ls", &[("ALL_PROXY", &proxy), (name, "*")]).succeeds();
     }
 }
 
 #[test]
 fn an_unreachable_proxy_is_reported_as_the_proxy() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let address = dead();
     let proxy = format!("http://me:s3cret@{address}");
     let words = "col diff Article Article --retry-for 1ms";
-    let ended = run_with(&world, words, &[("ALL_PROXY", &proxy)]).with(5);
+    let ended = run_with(&world, words, &[("ALL_PROXY", &proxy)]).exits(Exit::Exhausted);
     let said = format!("through the proxy http://{address}");
     assert!(
         ended.stderr.contains(&said) && !ended.stderr.contains("s3cret"),
@@ -154,10 +154,10 @@ fn an_unreachable_proxy_is_reported_as_the_proxy() {
 
 #[test]
 fn a_socks_proxy_is_refused_before_any_request() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     for scheme in ["socks5h", "socks5", "socks4"] {
         let proxy = format!("{scheme}://me:s3cret@127.0.0.1:1");
-        let ended = run_with(&world, "col ls", &[("ALL_PROXY", &proxy)]).with(2);
+        let ended = run_with(&world, "col ls", &[("ALL_PROXY", &proxy)]).exits(Exit::Usage);
         let said = format!("`ALL_PROXY` in the environment names a proxy of type `{scheme}`");
         assert!(ended.stderr.contains(&said), "{ended:#?}");
         assert!(
@@ -207,7 +207,7 @@ pub fn serve_tls(name: &str) -> u16 {
 
 #[test]
 fn a_self_signed_certificate_is_trusted_with_ca_cert_as_openssl_makes_it() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let ask = |host: &str, served: &str, trusted: &str| {
         let url = format!("https://{host}:{}", serve_tls(served));
         let file = format!(
@@ -221,7 +221,7 @@ fn a_self_signed_certificate_is_trusted_with_ca_cert_as_openssl_makes_it() {
         ("127.0.0.1", "names"),
         ("localhost", "common"),
     ] {
-        ask(host, name, name).with(12);
+        ask(host, name, name).exits(Exit::Unauthorised);
     }
     for (host, served, trusted, why) in [
         ("localhost", "expired", "expired", "has expired"),
@@ -234,7 +234,7 @@ fn a_self_signed_certificate_is_trusted_with_ca_cert_as_openssl_makes_it() {
         ("127.0.0.1", "common", "common", "is for another host name"),
         ("localhost", "names", "common", "its certificate is"),
     ] {
-        let ended = ask(host, served, trusted).with(6);
+        let ended = ask(host, served, trusted).exits(Exit::SourceRefused);
         assert!(ended.stderr.contains(why), "{ended:#?}");
     }
 }
@@ -242,11 +242,11 @@ fn a_self_signed_certificate_is_trusted_with_ca_cert_as_openssl_makes_it() {
 #[cfg(target_os = "linux")] // The tunnel needs an abstract socket.
 #[test]
 fn grpc_uses_a_tunnel_through_the_proxy_with_credentials() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let proxy = Proxy::open(Some("bWU6czNAY3JldA=="));
     let url = format!("http://me:s3%40cret@{}", proxy.address);
     let words = "col backup Article -o out --transport grpc";
-    let ended = run_with(&world, words, &[("http_proxy", &url)]).with(0);
+    let ended = run_with(&world, words, &[("http_proxy", &url)]).succeeds();
     assert!(!format!("{ended:?}").contains("cret"), "{ended:#?}");
     let grpc = world.sandbox.grpc_url();
     let tunnel = format!("CONNECT {} ", grpc.trim_start_matches("http://"));

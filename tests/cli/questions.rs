@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 
 use support::program::words::{fails_at_last, named};
-use support::program::{Ended, Pty, Running, World, start};
+use support::program::{Ended, Exit, Pty, Running, World, start};
 
 /// Starts the program with a terminal as standard input.
 fn at_terminal(world: &World, words: &str, pty: &Pty) -> Running {
@@ -24,8 +24,8 @@ pub fn answered(world: &World, words: &str, answer: &str) -> Ended {
 
 #[test]
 fn the_full_name_confirms_the_plan() {
-    let world = World::with(1250);
-    let ended = answered(&world, "col clear Article", "Article\n").with(0);
+    let world = World::with_objects(1250);
+    let ended = answered(&world, "col clear Article", "Article\n").succeeds();
     let shown = named(&world, &ended.stderr);
     let question = "To continue, type the name of the collection (Article): ";
     let (plan, _) = shown.split_once(question).unwrap();
@@ -39,14 +39,14 @@ fn the_full_name_confirms_the_plan() {
         assert!(plan.contains(line), "{line}: {plan}");
     }
     assert_eq!(world.store().count("Article"), 0);
-    answered(&world, "col rm Article", "Article\n").with(0);
+    answered(&world, "col rm Article", "Article\n").succeeds();
     assert_eq!(world.store().collections(), [""; 0]);
 }
 
 #[test]
 fn details_precede_a_question_only_with_verbose() {
-    let world = World::with(3);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup Article").succeeds();
     for (words, details, risks) in [
         ("col clear Article", "reason", "downtime"),
         (
@@ -56,7 +56,10 @@ fn details_precede_a_question_only_with_verbose() {
         ),
     ] {
         for (flag, is_verbose) in [("", false), ("-v", true)] {
-            let said = world.run(&format!("{words} {flag}")).with(15).stderr;
+            let said = world
+                .run(&format!("{words} {flag}"))
+                .exits(Exit::Declined)
+                .stderr;
             let has = |name: &str| said.contains(&format!("\n  {name}  "));
             for name in ["exists", "protocol", "vectors", details] {
                 assert_eq!(has(name), is_verbose, "{name}: {said}");
@@ -69,14 +72,14 @@ fn details_precede_a_question_only_with_verbose() {
 #[test]
 #[ignore = "thorough"]
 fn any_other_answer_changes_nothing() {
-    let world = World::with(12);
+    let world = World::with_objects(12);
     for answer in ["yes\n", "y\n", "article\n", "Articl\n", "\n", "\u{4}"] {
         for words in [
             "col clear Article",
             "col rm Article",
             "col clear Article --delete-schema",
         ] {
-            let ended = answered(&world, words, answer).with(15);
+            let ended = answered(&world, words, answer).exits(Exit::Declined);
             let why = match answer {
                 "\u{4}" => "the input ended without an answer",
                 _ => "the answer was not `Article`",
@@ -95,7 +98,7 @@ fn any_other_answer_changes_nothing() {
 
 #[test]
 fn without_a_terminal_or_with_no_input_nothing_is_confirmed() {
-    let world = World::with(12);
+    let world = World::with_objects(12);
     let hint = "  kept: nothing was changed\n  hint: pass --force to confirm in advance\n";
     for words in [
         "col clear Article",
@@ -103,11 +106,11 @@ fn without_a_terminal_or_with_no_input_nothing_is_confirmed() {
         "col clear Article --method by-id",
     ] {
         let expected = format!("error: not confirmed: standard input is not a terminal\n{hint}");
-        fails_at_last(&world, words, 15, &expected);
+        fails_at_last(&world, words, Exit::Declined, &expected);
         let pty = Pty::open();
         let ended = at_terminal(&world, &format!("{words} --no-input"), &pty)
             .wait()
-            .with(15);
+            .exits(Exit::Declined);
         let expected = format!("(Article)\nerror: not confirmed: --no-input is set\n{hint}");
         assert!(ended.stderr.ends_with(&expected), "{ended:#?}");
         assert_eq!(world.writes(), [""; 0]);
@@ -115,33 +118,33 @@ fn without_a_terminal_or_with_no_input_nothing_is_confirmed() {
     let mut piped = world.command("col clear Article");
     std::fs::write(world.at("answers"), "yes\n").unwrap();
     piped.stdin(std::fs::File::open(world.at("answers")).unwrap());
-    start(piped).wait().with(15);
+    start(piped).wait().exits(Exit::Declined);
     assert_eq!(world.store().count("Article"), 12);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn only_a_merge_into_existing_data_asks() {
-    let world = World::with(12);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(12);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let merge = format!("col restore {} --merge", archive.display());
-    answered(&world, &merge, "no\n").with(15);
+    answered(&world, &merge, "no\n").exits(Exit::Declined);
     assert_eq!(world.writes(), [""; 0]);
-    answered(&world, &merge, "Article\n").with(0);
-    world.run("col clear Article --force").with(0);
-    world.run(&merge).with(0);
+    answered(&world, &merge, "Article\n").succeeds();
+    world.run("col clear Article --force").succeeds();
+    world.run(&merge).succeeds();
     assert_eq!(world.store().count("Article"), 12);
 }
 
 #[test]
 fn a_signal_at_the_question_changes_nothing() {
     for signal in [Signal::INT, Signal::TERM] {
-        let world = World::with(12);
+        let world = World::with_objects(12);
         let pty = Pty::open();
         let running = at_terminal(&world, "col clear Article", &pty);
         running.says("): ");
         running.signal(signal);
-        let ended = running.wait().with(15);
+        let ended = running.wait().exits(Exit::Declined);
         assert!(
             ended.has("): \nerror: ") && !ended.has("stopping"),
             "{ended:#?}"
@@ -161,7 +164,7 @@ fn a_signal_at_the_question_changes_nothing() {
 
 #[test]
 fn a_resumed_clear_does_not_ask_again() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let words = "col clear Article --method by-id --batch-size 40";
     let kind = ("DELETE", "/v1/batch/objects");
     let ended = world.run_killed(
@@ -171,6 +174,6 @@ fn a_resumed_clear_does_not_ask_again() {
         support::program::Moment::After,
     );
     assert_eq!(ended.signal, Some(9));
-    world.run(&format!("{words} --resume")).with(0);
+    world.run(&format!("{words} --resume")).succeeds();
     assert_eq!(world.store().count("Article"), 0);
 }

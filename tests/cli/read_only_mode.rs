@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const REFUSAL: &str = "read-only mode is enabled temporally at the config level: write operations are not allowed during this time";
 
@@ -57,7 +57,7 @@ fn a_backup_has_the_active_tenants_and_is_incomplete() {
         let words = format!(
             "col backup Article --activate-tenants --verify --retry-for 1s --transport {transport}"
         );
-        let ended = world.run(&words).with(3);
+        let ended = world.run(&words).exits(Exit::Incomplete);
         assert!(
             ended.stderr.contains("refuses to activate tenants: blue"),
             "{ended:#?}"
@@ -79,7 +79,7 @@ fn such_a_backup_stays_incomplete_if_it_continues_after_the_mode_has_ended() {
     );
     assert!(world.unfinished().is_some());
     world.sandbox.faults().clear();
-    let ended = world.run(words).with(3);
+    let ended = world.run(words).exits(Exit::Incomplete);
     assert!(
         ended.stderr.contains("refuses to activate tenants: blue"),
         "{ended:#?}"
@@ -88,7 +88,7 @@ fn such_a_backup_stays_incomplete_if_it_continues_after_the_mode_has_ended() {
 
 #[test]
 fn health_names_the_mode() {
-    let ended = read_only().run("health --transport grpc").with(0);
+    let ended = read_only().run("health --transport grpc").succeeds();
     assert!(
         ended
             .stdout

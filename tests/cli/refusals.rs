@@ -4,14 +4,14 @@ use std::path::Path;
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
 use support::program::words::{fails, named};
-use support::program::{Moment, World, start};
+use support::program::{Exit, Moment, World, start};
 
 const NO_COLLECTION: &str = "error: there is no collection `Nothing` at URL\n  \
                              hint: run `elysiactl col ls` for a list of collections\n";
 
 #[test]
 fn an_unknown_collection_exits_10() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     for words in [
         "col backup Nothing",
         "col backup Nothing --dry-run",
@@ -21,11 +21,11 @@ fn an_unknown_collection_exits_10() {
         "col rm Nothing --force",
         "col show Nothing",
     ] {
-        fails(&world, words, 10, NO_COLLECTION);
+        fails(&world, words, Exit::NotFound, NO_COLLECTION);
     }
     let hint = "  hint: run `elysiactl col ls` for a list of collections\n";
     let expected = format!("error: no collection matches `Zoo*`\n{hint}");
-    fails(&world, "col backup Zoo*", 10, &expected);
+    fails(&world, "col backup Zoo*", Exit::NotFound, &expected);
     assert_eq!(world.jobs().len(), 0);
     assert!(!world.path().join("backups").exists());
 }
@@ -48,7 +48,7 @@ fn a_wrong_key_exits_12_and_is_never_shown() {
         for key in ["", "--api-key-file key"] {
             let ended = world
                 .run(&format!("{words} {key} -vv --log-file log --json"))
-                .with(12);
+                .exits(Exit::Unauthorised);
             assert!(ended.stderr.starts_with("error: "), "{ended:#?}");
             let log = std::fs::read_to_string(world.path().join("log")).unwrap();
             for text in [&ended.stderr, &ended.stdout, &log] {
@@ -58,37 +58,39 @@ fn a_wrong_key_exits_12_and_is_never_shown() {
     }
     assert_eq!(world.writes(), [""; 0]);
     std::fs::write(world.path().join("key"), "right-key").unwrap();
-    world.run("col backup Article --api-key-file key").with(0);
+    world
+        .run("col backup Article --api-key-file key")
+        .succeeds();
     let mut by_variable = world.command("col ls");
     by_variable.env("WEAVIATE_API_KEY", "right-key");
-    start(by_variable).wait().with(0);
+    start(by_variable).wait().succeeds();
 }
 
 #[test]
 fn a_restore_from_a_moved_archive_names_the_unfinished_job() {
-    let world = World::with(230);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(230);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let words = |path: &str| format!("col restore {path} --name Copy --batch-size 40 --resume");
     let first = words(archive.to_str().unwrap());
     world.run_killed(&first, 3, ("POST", "/v1/batch/objects"), Moment::After);
     let job = world.unfinished().unwrap();
     std::fs::rename(world.path().join(archive), world.path().join("moved.json")).unwrap();
-    let ended = world.run(&words("./moved.json")).with(7);
+    let ended = world.run(&words("./moved.json")).exits(Exit::TargetRefused);
     let hint = format!("run `elysiactl jobs resume {job} --state-dir ");
     assert!(ended.stderr.contains(&hint), "{ended:#?}");
 }
 
 #[test]
 fn a_restore_into_an_existing_collection_is_refused() {
-    let world = World::with(3);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(3);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let archive = archive.strip_prefix(world.path()).unwrap_or(&archive);
     let refused = "error: collection `Article` already exists and holds 3 objects\n  \
                    hint: pass --merge to restore into it, --replace to make it equal to the archive, or --name <NEW> to restore into a new collection\n";
     for flags in ["", "--resume", "--dry-run", "--force"] {
         let words = format!("col restore {} {flags}", archive.display());
         if flags == "--dry-run" {
-            let ended = world.run(&words).with(7);
+            let ended = world.run(&words).exits(Exit::TargetRefused);
             assert_eq!(ended.stderr, refused);
             assert!(
                 ended.stdout.contains("exists              yes"),
@@ -96,14 +98,14 @@ fn a_restore_into_an_existing_collection_is_refused() {
             );
             continue;
         }
-        fails(&world, &words, 7, refused);
+        fails(&world, &words, Exit::TargetRefused, refused);
     }
     assert!(world.jobs().iter().all(|job| job.is_done));
 }
 
 #[test]
 fn a_batch_size_of_zero_exits_2() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     for command in [
         "col backup Article",
         "col restore x.json",
@@ -112,7 +114,7 @@ fn a_batch_size_of_zero_exits_2() {
         fails(
             &world,
             &format!("{command} --batch-size 0"),
-            2,
+            Exit::Usage,
             "error: invalid value `0` for `--batch-size <N>`: the batch size must be at least 1\n  \
              hint: leave --batch-size out, and the size is chosen automatically\n",
         );
@@ -122,7 +124,7 @@ fn a_batch_size_of_zero_exits_2() {
 
 #[test]
 fn an_invalid_command_line_exits_2_with_a_hint() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let cases = [
         (
             "col backup Article --btach-size 5",
@@ -150,14 +152,14 @@ fn an_invalid_command_line_exits_2_with_a_hint() {
         ),
     ];
     for (words, expected) in cases {
-        fails(&world, words, 2, expected);
+        fails(&world, words, Exit::Usage, expected);
     }
     assert_eq!(world.sandbox.requests().len(), 0);
 }
 
 #[test]
 fn a_destination_that_cannot_be_written_is_refused_before_a_job_begins() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     std::fs::write(world.path().join("file"), "mine").unwrap();
     std::os::unix::fs::symlink("nowhere", world.at("broken")).unwrap();
     let cases = [
@@ -174,7 +176,7 @@ fn a_destination_that_cannot_be_written_is_refused_before_a_job_begins() {
         );
         let ended = world
             .run(&format!("col backup Article -o {output}"))
-            .with(7);
+            .exits(Exit::TargetRefused);
         let text = named(&world, &ended.stderr);
         assert_eq!(text.split("  caused by").next().unwrap(), expected);
     }
@@ -184,12 +186,12 @@ fn a_destination_that_cannot_be_written_is_refused_before_a_job_begins() {
 
 #[test]
 fn only_commands_that_create_jobs_need_a_writable_state_directory() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     // Not even root can create a folder behind a broken link.
     std::os::unix::fs::symlink("nowhere", world.at("broken")).unwrap();
     world
         .run("col backup Article --state-dir broken/state")
-        .with(1);
+        .exits(Exit::Failed);
     assert!(!world.path().join("backups").exists());
     for words in [
         "col ls",
@@ -200,7 +202,7 @@ fn only_commands_that_create_jobs_need_a_writable_state_directory() {
     ] {
         world
             .run(&format!("{words} --state-dir broken/state"))
-            .with(0);
+            .succeeds();
     }
 }
 
@@ -221,15 +223,15 @@ fn an_older_server_is_read_over_rest_and_never_changed() {
     let old = at("1.24.26");
     let new = World::new(Settings::default());
     let calls = old.sandbox.count_calls("");
-    old.run("health").with(0);
-    old.run("col ls").with(0);
+    old.run("health").succeeds();
+    old.run("col ls").succeeds();
     let words = "col backup Article -o out --verify --transport auto";
-    let archive = old.run(words).with(0).path();
+    let archive = old.run(words).succeeds().path();
     let url = new.sandbox.url();
     let copy = format!("col copy Article Copied --target-url {url} --verify --transport auto");
-    old.run(&copy).with(0);
+    old.run(&copy).succeeds();
     old.run(&format!("col diff Article Copied --target-url {url}"))
-        .with(0);
+        .succeeds();
     assert_eq!(old.sandbox.count_calls(""), calls, "only REST is used");
     let before = old.writes();
     let back = format!(
@@ -243,13 +245,14 @@ fn an_older_server_is_read_over_rest_and_never_changed() {
         &format!("col create {} --name Back", archive.display()),
         &back,
     ] {
-        let ended = old.run(words).with(14);
+        let ended = old.run(words).exits(Exit::Incompatible);
         let text = named(&old, &ended.stderr);
         let expected = "error: URL runs Weaviate 1.24.26, which is only read; the oldest version that can be changed is 1.27\n";
         assert!(text.contains(expected), "{words}: {text}");
     }
     assert_eq!(old.writes(), before);
-    old.run("col backup Article --transport grpc").with(14);
+    old.run("col backup Article --transport grpc")
+        .exits(Exit::Incompatible);
 }
 
 #[test]
@@ -264,24 +267,24 @@ fn servers_that_are_too_old_are_refused_and_newer_ones_warned_about() {
         fails(
             &old,
             words,
-            14,
+            Exit::Incompatible,
             "error: URL runs Weaviate 1.17.6; the oldest supported version is 1.18\n  \
              hint: upgrade the server\n",
         );
     }
     let new = at("1.50.0");
-    let ended = new.run("col backup Article").with(0);
+    let ended = new.run("col backup Article").succeeds();
     let warning = "warning: URL runs Weaviate 1.50.0; the newest tested version is 1.40\n";
     assert!(
         named(&new, &ended.stderr).starts_with(warning),
         "{ended:#?}"
     );
-    at("1.27.0").run("col backup Article").with(0);
+    at("1.27.0").run("col backup Article").succeeds();
 }
 
 #[test]
 fn a_redirect_to_another_server_is_not_followed() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let moved = Fault::Status {
         status: 302,
         retry_after: None,
@@ -297,7 +300,7 @@ fn a_redirect_to_another_server_is_not_followed() {
 #[test]
 #[ignore = "thorough"]
 fn protected_collections_are_refused_with_every_flag() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     for name in ["ELYSIACTL_jobs", "Billing_SYSTEM", "Users"] {
         world.store().fill(name, 2, 4, 1);
     }
@@ -308,7 +311,7 @@ fn protected_collections_are_refused_with_every_flag() {
         "[profile.default]\nprotect = [\"Us*\"]\n",
     )
     .unwrap();
-    let archive = world.run("col backup Users -o out").with(0).path();
+    let archive = world.run("col backup Users -o out").succeeds().path();
     let archive = archive.display();
     let system = "collections with such names belong to a system; they are never cleared, deleted or merged into";
     let listed = "to allow it, remove the pattern from the `protect` list of the profile";
@@ -331,7 +334,7 @@ fn protected_collections_are_refused_with_every_flag() {
             format!("col rm {name} --dry-run"),
             format!("col restore {archive} --name {name} --merge --force"),
         ] {
-            fails(&world, &words, 2, &expected);
+            fails(&world, &words, Exit::Usage, &expected);
         }
     }
     assert_eq!(world.store().count("Users"), 2);
@@ -340,7 +343,7 @@ fn protected_collections_are_refused_with_every_flag() {
 #[test]
 #[ignore = "thorough"]
 fn as_root_a_full_disk_is_reported_and_the_run_can_be_resumed() {
-    let world = World::with(400);
+    let world = World::with_objects(400);
     let small = world.path().join("small");
     std::fs::create_dir(&small).unwrap();
     let Some(_mounted) = Mounted::at(&small) else {
@@ -361,17 +364,17 @@ fn as_root_a_full_disk_is_reported_and_the_run_can_be_resumed() {
     );
     std::fs::remove_file(small.join("ballast")).unwrap();
     let job = world.unfinished().unwrap();
-    let archive = world.run(&format!("jobs resume {job}")).with(0).path();
+    let archive = world.run(&format!("jobs resume {job}")).succeeds().path();
     world
         .run(&format!("col verify {}", archive.display()))
-        .with(0);
+        .succeeds();
 }
 
 /// The archive is complete, but the script that reads its path does not get it, so this is a failure.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_path_that_cannot_be_printed_fails_the_backup() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let mut command = world.command("col backup Article -o elsewhere");
     command.stdout(
         std::fs::File::options()
@@ -412,8 +415,8 @@ impl Drop for Mounted {
 #[test]
 fn a_clean_up_that_fails_does_not_hide_why_the_restore_was_refused() {
     use elysiactl::sandbox::{Rule, When};
-    let world = World::with(3);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(3);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     for (method, path, status) in [
         ("POST", "/v1/batch/objects", 404),
         ("DELETE", "/v1/schema/Copy", 403),
@@ -427,7 +430,7 @@ fn a_clean_up_that_fails_does_not_hide_why_the_restore_was_refused() {
     }
     let ended = world
         .run(&format!("col restore {} --name Copy", archive.display()))
-        .with(7);
+        .exits(Exit::TargetRefused);
     let (warnings, error) = ended.stderr.split_once("error: ").unwrap();
     assert!(
         warnings.contains("the new collection could not be deleted"),

@@ -7,7 +7,7 @@ use elysiactl::sandbox::{
     Activity, Dumped, Fault, Object, Rule, Settings, Store, When, sample_definition,
 };
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use support::sample;
 use support::status;
 use uuid::Uuid;
@@ -122,7 +122,7 @@ impl Cluster {
         let other = World::new(Settings::default());
         let path = self.world.at("backups");
         let restore = format!("col restore {path}/{} --replication-factor 1", archives[0]);
-        other.run(&restore).with(0);
+        other.run(&restore).succeeds();
         other.store().dump("Article")
     }
 
@@ -187,7 +187,7 @@ fn a_backup_through_a_stale_node_has_the_newest_versions_and_no_deleted_object()
                 .run(&format!(
                     "col backup Article --transport {transport} --batch-size 7"
                 ))
-                .with(0);
+                .succeeds();
             assert!(!ended.stderr.contains("proven"), "{ended:#?}");
             assert!(cluster.archived() == truth, "{setup:?} over {transport}");
             assert_eq!(cluster.world.sandbox.count("DELETE", "/"), 0);
@@ -213,7 +213,7 @@ fn objects_that_the_answering_replica_lacks_rule_out_success() {
             cluster
                 .world
                 .run(&format!("{words} --retry-for 50ms"))
-                .with(5)
+                .exits(Exit::Exhausted)
                 .assert_has("is stale");
         }
         assert!(cluster.store().dump("Article") == truth, "{setup:?}");
@@ -226,14 +226,16 @@ fn objects_that_the_answering_replica_lacks_rule_out_success() {
 fn a_backup_and_a_copy_wait_for_the_repair_and_read_what_they_have_missed() {
     for setup in setups() {
         let cluster = Cluster::stale(setup, 7);
-        cluster.run_until_repaired("col backup Article").with(0);
+        cluster.run_until_repaired("col backup Article").succeeds();
         assert!(
             cluster.archived() == cluster.store().dump("Article"),
             "{setup:?}"
         );
 
         let cluster = Cluster::stale(setup, 7);
-        cluster.run_until_repaired("col copy Article Copy").with(0);
+        cluster
+            .run_until_repaired("col copy Article Copy")
+            .succeeds();
         cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
     }
 }
@@ -269,7 +271,7 @@ fn replicas_that_movement_has_added_are_compared() {
                 .add(Rule::new("GET", path, When::Always, answer));
         }
         let truth = cluster.store().dump("Article");
-        cluster.world.run("col backup Article --verify").with(0);
+        cluster.world.run("col backup Article --verify").succeeds();
         assert!(cluster.archived() == truth, "{version}");
     }
 }
@@ -290,9 +292,13 @@ fn an_inactive_tenant_is_not_read_from_a_stale_replica() {
             .set_activity("Article", tenant, Activity::Cold);
     }
     let words = "col backup Article --activate-tenants --resume --retry-for 50ms";
-    cluster.world.run(words).with(5).assert_has("is stale");
+    cluster
+        .world
+        .run(words)
+        .exits(Exit::Exhausted)
+        .assert_has("is stale");
     cluster.store().repair_replicas();
-    cluster.world.run(words).with(0);
+    cluster.world.run(words).succeeds();
     assert!(cluster.archived() == cluster.store().dump("Article"));
 }
 
@@ -315,7 +321,7 @@ fn the_addresses_of_the_nodes_prove_a_read_on_every_version() {
             let words = format!(
                 "col clear Article --force --backup-to backups --consistency all --batch-size 7 {nodes}"
             );
-            cluster.world.run(&words).with(0);
+            cluster.world.run(&words).succeeds();
             assert!(cluster.archived() == truth, "{setup:?} on {version}");
         }
     }
@@ -334,7 +340,7 @@ fn an_older_server_compares_its_replicas_object_by_object() {
         ("1.39.0", 0),
     ] {
         let world = Cluster::new(Setup { version, ..USUAL }).world;
-        let ended = world.run("col backup Article").with(0);
+        let ended = world.run("col backup Article").succeeds();
         let warnings = ended.stderr.matches("a request for each object").count();
         assert_eq!(warnings, usize::from(by_id > 0), "{ended:#?}");
         let requests = world.sandbox.requests();
@@ -348,9 +354,13 @@ fn an_older_server_compares_its_replicas_object_by_object() {
 
 #[test]
 fn writes_are_blocked_on_the_patch_releases_that_report_refused_batches() {
-    for (version, code) in [("1.38.9", 14), ("1.38.10", 0), ("1.39.0", 14)] {
+    for (version, code) in [
+        ("1.38.9", Exit::Incompatible),
+        ("1.38.10", Exit::Done),
+        ("1.39.0", Exit::Incompatible),
+    ] {
         let world = Cluster::new(Setup { version, ..USUAL }).world;
-        world.run("col backup Article --block-writes").with(code);
+        world.run("col backup Article --block-writes").exits(code);
     }
 }
 
@@ -362,19 +372,19 @@ fn too_few_addresses_and_those_of_another_cluster_are_refused() {
     let twice = cluster
         .world
         .run(&format!("col backup Article {first} {first}/v1"))
-        .with(2);
+        .exits(Exit::Usage);
     twice.assert_has("2 different nodes, not 1");
     let by_name = first.replace("127.0.0.1", "localhost");
     let words = format!("col backup Article {first} {by_name}");
     cluster
         .world
         .run(&words)
-        .with(2)
+        .exits(Exit::Usage)
         .assert_has("2 different nodes, not 1");
     let foreign = cluster
         .world
         .run(&format!("col backup Article {}", other.node_urls()))
-        .with(2);
+        .exits(Exit::Usage);
     foreign.assert_has("is not a node of the cluster");
 }
 
@@ -394,7 +404,10 @@ fn two_addresses_of_a_stale_node_are_no_majority() {
         "col copy Article Other",
         MOVE,
     ] {
-        let ended = cluster.world.run(&format!("{words} {flags}")).with(5);
+        let ended = cluster
+            .world
+            .run(&format!("{words} {flags}"))
+            .exits(Exit::Exhausted);
         ended.assert_has("lead to the same one");
         assert_eq!(cluster.store().dump("Article").len(), 63);
     }
@@ -428,7 +441,7 @@ fn a_read_does_not_delete_an_object_that_was_inserted_again() {
             "col backup Article --verify {}",
             cluster.node_urls()
         ))
-        .with(0);
+        .succeeds();
     assert!(cluster.archived() == truth);
     for flags in ["--retry-for 50ms", "--consistency one"] {
         cluster.nodes[0].run(&format!("col backup Article --restart --verify {flags}"));
@@ -446,7 +459,7 @@ fn a_read_without_a_proof_is_marked() {
     let world = &cluster.world;
     let ended = world
         .run("col backup Article --metrics-file metrics")
-        .with(0);
+        .succeeds();
     assert_eq!(
         ended.stderr.matches("it is not proven").count(),
         1,
@@ -454,7 +467,7 @@ fn a_read_without_a_proof_is_marked() {
     );
     world
         .run("backups ls")
-        .with(0)
+        .succeeds()
         .assert_has("replicas:unproven");
     let metrics = std::fs::read_to_string(world.at("metrics")).unwrap();
     assert!(
@@ -463,21 +476,23 @@ fn a_read_without_a_proof_is_marked() {
     );
     world
         .run("col restore latest --from backups --name Latest")
-        .with(0);
+        .succeeds();
 
     world
         .run("col backup Article --output one --consistency one")
-        .with(0);
+        .succeeds();
     world
         .run("backups ls --from one")
-        .with(0)
+        .succeeds()
         .assert_has("replicas:not-compared");
     for words in [
         "col backup Article --output all",
         "col copy Article Copy",
         "col diff Article Latest",
     ] {
-        world.run(&format!("{words} --consistency all")).with(3);
+        world
+            .run(&format!("{words} --consistency all"))
+            .exits(Exit::Incomplete);
     }
 }
 
@@ -494,7 +509,7 @@ fn the_collections_of_a_run_share_the_wait_for_background_repair() {
         world.store().create(&definition).unwrap();
         world.store().fill(name, 2, 4, 1);
     }
-    let ended = world.run("col backup One Two --retry-for 2s -v").with(0);
+    let ended = world.run("col backup One Two --retry-for 2s -v").succeeds();
     let waits = ended.stderr.matches("repair its replicas").count();
     assert!(waits <= 1, "{ended:#?}");
 }
@@ -511,7 +526,7 @@ fn what_cannot_be_proven_is_refused_before_any_change() {
             cluster
                 .world
                 .run(&format!("{words} {flags}"))
-                .with(14)
+                .exits(Exit::Incompatible)
                 .assert_has("needs a proof");
         }
         assert_eq!(cluster.world.writes(), [""; 0]);
@@ -546,7 +561,7 @@ fn a_move_has_the_writes_that_its_node_missed_while_the_block_arrived() {
             cluster
                 .world
                 .run(&format!("{MOVE} {verify} --force {nodes}"))
-                .with(0);
+                .succeeds();
             assert_eq!(cluster.store().count("Article"), 58);
             cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
             assert_eq!(cluster.store().aliases()["Current"], "Copy");
@@ -566,7 +581,7 @@ fn a_blocked_backup_and_a_blocked_clear_have_those_writes_too() {
         cluster
             .world
             .run(&format!("{words} --block-writes --transport grpc"))
-            .with(0);
+            .succeeds();
         let expected = Cluster::stale(USUAL, 4).store().dump("Article");
         assert!(cluster.archived() == expected, "{words}");
     }
@@ -591,7 +606,7 @@ fn a_key_that_may_not_delete_ends_the_block_and_waits_for_the_repair() {
     assert_eq!(cluster.store().read_only_shards("Article"), [""; 0]);
     assert_eq!(cluster.store().aliases()["Current"], "Article");
     cluster.store().repair_replicas();
-    running.wait().with(0);
+    running.wait().succeeds();
     cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
 }
 
@@ -617,7 +632,7 @@ fn a_move_that_is_killed_at_any_request_of_the_block_loses_no_write() {
         cluster
             .world
             .run(&format!("{words} {}", cluster.node_urls()))
-            .with(0);
+            .succeeds();
         cluster.assert_on_every_replica("Copy", &cluster.store().dump("Article"));
         assert_eq!(cluster.store().aliases()["Current"], "Copy");
     }
@@ -629,7 +644,7 @@ fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
     for (setup, nodes) in sample::table(2, setups(), [1, STALE]) {
         for node in nodes {
             let cluster = Cluster::new(setup);
-            cluster.world.run("col backup Article").with(0);
+            cluster.world.run("col backup Article").succeeds();
             for (name, words) in [
                 ("Restored", "col restore latest --from backups --name"),
                 ("Copy", "col copy Article"),
@@ -643,7 +658,7 @@ fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
                 cluster
                     .world
                     .run(&format!("{words} {name} --batch-size 10 --workers 1"))
-                    .with(0);
+                    .succeeds();
                 cluster.assert_on_every_replica(name, &cluster.store().dump("Article"));
             }
         }
@@ -655,7 +670,7 @@ fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
 fn a_restore_does_not_succeed_while_a_node_is_down() {
     for version in ["1.40.0", "1.32.0"] {
         let cluster = Cluster::new(Setup { version, ..USUAL });
-        cluster.world.run("col backup Article").with(0);
+        cluster.world.run("col backup Article").succeeds();
         let store = cluster.store().clone();
         cluster
             .world
@@ -664,10 +679,10 @@ fn a_restore_does_not_succeed_while_a_node_is_down() {
         cluster
             .world
             .run(words)
-            .with(5)
+            .exits(Exit::Exhausted)
             .assert_has("`node1` is down");
         cluster.store().set_down(1, false);
-        cluster.world.run(words).with(0);
+        cluster.world.run(words).succeeds();
         cluster.assert_on_every_replica("Restored", &cluster.store().dump("Article"));
     }
 }
@@ -706,11 +721,11 @@ fn random_failures_never_make_a_wrong_backup_succeed() {
 #[test]
 #[ignore = "thorough"]
 fn one_replica_causes_no_request_about_replicas() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     world
         .run("col copy Article Copy --block-writes --verify")
-        .with(0);
-    world.run("col backup Article").with(0);
+        .succeeds();
+    world.run("col backup Article").succeeds();
     for request in world.sandbox.requests() {
         let path = &request.path;
         assert!(
@@ -728,8 +743,12 @@ fn one_replica_causes_no_request_about_replicas() {
 #[test]
 #[ignore = "thorough"]
 fn an_update_that_appears_long_after_its_stamp_is_caught_up() {
-    for (flags, code) in [("", 3), ("--catch-up", 0), ("--block-writes", 0)] {
-        let world = World::with(30);
+    for (flags, code) in [
+        ("", Exit::Incomplete),
+        ("--catch-up", Exit::Done),
+        ("--block-writes", Exit::Done),
+    ] {
+        let world = World::with_objects(30);
         let store = world.store().clone();
         store.advance_clock(Duration::from_mins(10));
         world.at_request(2, BATCH, move || {
@@ -740,10 +759,10 @@ fn an_update_that_appears_long_after_its_stamp_is_caught_up() {
             .run(&format!(
                 "col copy Article Copy --batch-size 10 --workers 1 {flags}"
             ))
-            .with(code);
+            .exits(code);
         assert_eq!(
             world.store().dump("Copy") == world.store().dump("Article"),
-            code == 0
+            code == Exit::Done
         );
     }
 }
@@ -769,7 +788,7 @@ fn a_move_ends_with_an_update_that_only_one_replica_got_while_the_block_arrived(
         cluster
             .world
             .run(&format!("{MOVE} --block-writes-at-most 30s"))
-            .with(0);
+            .succeeds();
         let copied = cluster.store().dump("Copy");
         assert_eq!(copied.len(), 60);
         assert!(copied[0].properties.contains("changed"), "{deaf}");
@@ -783,7 +802,7 @@ fn a_short_page_does_not_end_a_tenant_whose_stamps_are_all_listed() {
         ..USUAL
     });
     let world = &cluster.world;
-    world.run("col backup Article -o backups").with(0);
+    world.run("col backup Article -o backups").succeeds();
     let short = Rule::any(When::Always, Fault::ShortPage(7));
     world.sandbox.faults().add(short);
     let archive = &world.archives("backups")[0];
@@ -791,7 +810,7 @@ fn a_short_page_does_not_end_a_tenant_whose_stamps_are_all_listed() {
         .run(&format!(
             "col verify backups/{archive} --live Article --retry-for 1ms"
         ))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -805,14 +824,14 @@ fn a_replica_that_refuses_writes_is_missing_if_that_is_allowed() {
         let cluster = Cluster::new(USUAL);
         let world = &cluster.nodes[0];
         let truth = cluster.store().dump("Article");
-        let archive = world.run("col backup Article").with(0).path();
+        let archive = world.run("col backup Article").succeeds().path();
         cluster.store().set_deaf(STALE, true);
         let faults = world.sandbox.faults().clone();
         faults.fail_object(truth[0].id, elysiactl::sandbox::ObjectFault::Says(said));
         let restore = format!("col restore {} --transport rest", archive.display());
         world
             .run(&format!("{restore} --name Waits --retry-for 50ms"))
-            .with(5);
+            .exits(Exit::Exhausted);
         assert_eq!(world.sandbox.count(AT_QUORUM.0, AT_QUORUM.1), 0);
 
         let id = truth[0].id;
@@ -820,7 +839,9 @@ fn a_replica_that_refuses_writes_is_missing_if_that_is_allowed() {
         let ended = world.run(&format!(
             "{restore} --name Copy --allow-degraded --retry-for 5s"
         ));
-        ended.with(3).assert_has("some replicas were missing");
+        ended
+            .exits(Exit::Incomplete)
+            .assert_has("some replicas were missing");
         assert_eq!(cluster.store().replica(1).dump("Copy").len(), truth.len());
     }
 }
@@ -839,7 +860,9 @@ fn a_node_in_maintenance_is_found_before_a_listing_waits_for_it() {
     let rule = Rule::new("GET", path, When::Nth(1..=1), fault);
     cluster.world.sandbox.faults().add(rule);
     let ended = cluster.world.run("col backup Article --allow-degraded");
-    ended.with(3).assert_has("in maintenance mode");
+    ended
+        .exits(Exit::Incomplete)
+        .assert_has("in maintenance mode");
 }
 
 #[test]
@@ -847,7 +870,7 @@ fn a_replica_that_misses_the_deletions_of_a_replace_does_not_bring_the_objects_b
     let cluster = Cluster::new(USUAL);
     let world = &cluster.nodes[0];
     let store = cluster.store().clone();
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     store.fill("Article", 80, 4, 1);
     world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
         store.set_deaf(STALE, true)
@@ -857,7 +880,7 @@ fn a_replica_that_misses_the_deletions_of_a_replace_does_not_bring_the_objects_b
             "col restore {} --replace --force",
             archive.display()
         ))
-        .with(0);
+        .succeeds();
     for node in 1..=3 {
         assert_eq!(cluster.store().replica(node).count("Article"), 60);
     }
@@ -885,7 +908,7 @@ fn a_merge_that_compares_no_replicas_still_rechecks_scattered_objects_at_quorum(
         }
     };
     put(&archived);
-    world.run("col backup Article -o backups").with(0);
+    world.run("col backup Article -o backups").succeeds();
     put(&stale);
     store.fill("Article", 2_500, 4, 2);
     // The first request has only the first object. The others are checked again before they are sent.
@@ -896,7 +919,7 @@ fn a_merge_that_compares_no_replicas_still_rechecks_scattered_objects_at_quorum(
         .run(&format!(
             "col restore backups/{archive} --merge --on-conflict newer --consistency one --force"
         ))
-        .with(0);
+        .succeeds();
     for (id, expected) in archived[..1].iter().chain(&newest[1..]) {
         let found = store.replica(1).object("Article", "", *id).unwrap();
         assert_eq!(found.properties, expected.properties);

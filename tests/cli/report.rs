@@ -5,7 +5,7 @@ use std::process::Command;
 
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 /// The path that the run names, and the page.
 #[track_caller]
@@ -37,8 +37,8 @@ fn killed_and_resumed(world: &World) -> Ended {
 
 #[test]
 fn the_report_of_a_backup_shows_every_run_and_lies_beside_the_archive() {
-    let world = World::with(230);
-    let ended = killed_and_resumed(&world).with(0);
+    let world = World::with_objects(230);
+    let ended = killed_and_resumed(&world).succeeds();
     let (path, page) = page(&ended);
     let archive = ended.path();
     let name = format!(
@@ -64,14 +64,14 @@ fn the_report_of_a_backup_shows_every_run_and_lies_beside_the_archive() {
 
 #[test]
 fn an_unfinished_job_has_a_report_that_says_so() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let pages = "/v1/objects?class=Article&limit=40";
     let rule = Rule::new("GET", pages, When::Nth(3..=1_000), Fault::ResetBefore);
     world.sandbox.faults().add(rule);
     let words = "col backup Article -o out --batch-size 40 --workers 1 --report html";
     let ended = world
         .run(&format!("{words} --retry-for 1ms --json"))
-        .with(5);
+        .exits(Exit::Exhausted);
     let summary = ended.json().pop().unwrap();
     let path = summary["report_files"][0].as_str().expect("a report");
     let page = std::fs::read_to_string(path).unwrap();
@@ -101,8 +101,8 @@ fn hostile(world: &World) -> Ended {
 
 #[test]
 fn markup_in_names_ids_and_reasons_stays_text() {
-    let world = World::with(0);
-    let (_, page) = page(&hostile(&world).with(3));
+    let world = World::with_objects(0);
+    let (_, page) = page(&hostile(&world).exits(Exit::Incomplete));
     assert!(page.contains("&lt;script&gt;document.title="), "{page}");
     assert!(page.contains("&lt;img src=x onerror="), "{page}");
     assert!(
@@ -153,7 +153,7 @@ fn in_browser(folder: &Path, page: &str, width: u32) -> String {
 #[test]
 #[ignore = "needs chromium: cargo test --test cli -- --ignored report"]
 fn a_browser_shows_the_page_without_running_anything_in_it() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let (_, backup) = page(&killed_and_resumed(&world));
     let (_, restore) = page(&hostile(&world));
     for (page, title) in [(backup, "Backup of Article"), (restore, "Restore of Page")] {

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use elysiactl::sandbox::{Rule, Settings, When};
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Article");
 const BACKUP: &str = "col backup Article -o out --batch-size 20 --workers 1";
@@ -33,7 +33,7 @@ fn interrupted(world: &World, collection: &str, command: Command) -> Ended {
     world.sandbox.faults().add(rule);
     let mut command = command;
     command.args(["--retry-for", "1ms"]);
-    let ended = start(command).wait().with(5);
+    let ended = start(command).wait().exits(Exit::Exhausted);
     world.sandbox.faults().clear();
     ended
 }
@@ -70,7 +70,7 @@ fn the_printed_command_finishes_all_collections() {
     let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast";
     let ended = interrupted(&world, "NightB", world.command(words));
     assert_eq!(world.archives("out").len(), 1);
-    let listed = world.run("jobs ls --unfinished --json").with(0).json();
+    let listed = world.run("jobs ls --unfinished --json").succeeds().json();
     let run = listed.iter().find(|line| line["type"] == "run").unwrap();
     let member = listed.iter().find(|line| line["type"] == "job").unwrap();
     assert_eq!(member["run"], run["run"]);
@@ -78,10 +78,10 @@ fn the_printed_command_finishes_all_collections() {
         support::program::schema::check_line(&support::program::schema::schema(), line);
     }
     let shown = world.run(&format!("jobs show {}", run["run"].as_str().unwrap()));
-    assert!(shown.with(0).stdout.contains("NightC"));
+    assert!(shown.succeeds().stdout.contains("NightC"));
 
     let printed = paste(&world, &ended, "elysiactl jobs resume")
-        .with(0)
+        .succeeds()
         .stdout;
     assert_eq!(
         printed.lines().filter(|path| path.starts_with('/')).count(),
@@ -90,7 +90,7 @@ fn the_printed_command_finishes_all_collections() {
     let archives = world.archives("out");
     let collections: Vec<&str> = archives.iter().map(|name| &name[..6]).collect();
     assert_eq!(collections, ["NightA", "NightB", "NightC"]);
-    paste(&world, &ended, "elysiactl jobs resume").with(2);
+    paste(&world, &ended, "elysiactl jobs resume").exits(Exit::Usage);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn a_resumed_run_backs_up_again_what_is_too_old_for_tonight() {
         let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --resume";
         interrupted(&world, "NightB", world.command(words));
         world.pass_hours(hours);
-        world.run(words).with(0);
+        world.run(words).succeeds();
         let all = world.archives("out");
         let of_first = all.iter().filter(|name| name.starts_with("NightA"));
         assert_eq!(of_first.count(), archives - 2, "{all:?}");
@@ -110,7 +110,7 @@ fn a_resumed_run_backs_up_again_what_is_too_old_for_tonight() {
 
 #[test]
 fn the_limits_hold_after_a_resume_unless_others_are_typed() {
-    let world = World::with(200);
+    let world = World::with_objects(200);
     let limits = "--rate 90000/s --max-memory 200MiB";
     interrupted(
         &world,
@@ -121,7 +121,7 @@ fn the_limits_hold_after_a_resume_unless_others_are_typed() {
     let resume = world.command(&format!("jobs resume {job} --batch-size 25"));
     interrupted(&world, "Article", resume);
     let before = world.sandbox.requests().len();
-    world.run(&format!("jobs resume {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).succeeds();
     let requests = world.sandbox.requests();
     assert!(
         requests[before..]
@@ -141,7 +141,7 @@ fn the_limits_hold_after_a_resume_unless_others_are_typed() {
 #[ignore = "thorough"]
 fn a_job_continues_for_as_long_as_its_first_command_has_allowed() {
     for (more, continues) in [("", true), ("--resume-within 1d", false)] {
-        let world = World::with(200);
+        let world = World::with_objects(200);
         world.run_killed(
             &format!("{BACKUP} --resume-within 7d"),
             5,
@@ -150,7 +150,7 @@ fn a_job_continues_for_as_long_as_its_first_command_has_allowed() {
         );
         let job = world.unfinished().unwrap();
         world.pass_hours(25);
-        world.run(&format!("jobs resume {job} {more}")).with(0);
+        world.run(&format!("jobs resume {job} {more}")).succeeds();
         assert_eq!(world.jobs()[0].job.as_str() == job, continues, "{more}");
     }
 }
@@ -158,14 +158,14 @@ fn a_job_continues_for_as_long_as_its_first_command_has_allowed() {
 #[test]
 #[ignore = "thorough"]
 fn a_backup_that_starts_over_is_verified_before_it_prunes() {
-    let world = World::with(200);
-    let old = world.run(BACKUP).with(0).path();
+    let world = World::with_objects(200);
+    let old = world.run(BACKUP).succeeds().path();
     let words = format!("{BACKUP} --block-writes --verify --keep-last 1");
     world.run_killed(&words, 5, LISTING, Moment::Before);
     // A restart of the server lifts the block.
     world.store().set_read_only("Article", false);
     let job = world.unfinished().unwrap();
-    let ended = world.run(&format!("jobs resume {job}")).with(0);
+    let ended = world.run(&format!("jobs resume {job}")).succeeds();
     assert!(ended.stderr.contains("starts over"), "{ended:#?}");
     assert!(!world.path().join(old).exists());
     let [archive] = &world.archives("out")[..] else {
@@ -188,26 +188,26 @@ fn with_hook(world: &World) -> Command {
 
 #[test]
 fn the_hook_runs_and_the_metrics_show_the_success() {
-    let world = World::with(200);
+    let world = World::with_objects(200);
     let mut command = with_hook(&world);
     command.args(["--metrics-file", "job.prom"]);
     let ended = interrupted(&world, "Article", command);
     let metrics = || std::fs::read_to_string(world.at("job.prom")).unwrap();
     let succeeded = |line: &str| line.starts_with("elysiactl_last_success");
     assert!(!metrics().lines().any(succeeded), "{}", metrics());
-    paste(&world, &ended, "elysiactl jobs resume").with(0);
+    paste(&world, &ended, "elysiactl jobs resume").succeeds();
     assert!(world.path().join("ran").exists());
     assert!(metrics().lines().any(succeeded), "{}", metrics());
 }
 
 #[test]
 fn a_hook_that_others_could_have_written_does_not_run() {
-    let world = World::with(200);
+    let world = World::with_objects(200);
     world.kill_command(with_hook(&world), 5, LISTING, Moment::Before);
     let job = world.unfinished().unwrap();
     let folder = world.state_dir().join("jobs").join(&job);
     std::fs::set_permissions(folder, PermissionsExt::from_mode(0o770)).unwrap();
-    let ended = world.run(&format!("jobs resume {job}")).with(0);
+    let ended = world.run(&format!("jobs resume {job}")).succeeds();
     assert!(
         ended.stderr.contains("others may write to it"),
         "{ended:#?}"
@@ -233,7 +233,7 @@ fn secrets_are_not_recorded_and_the_resume_says_so() {
     }
     let mut command = world.command(&format!("jobs resume {job}"));
     command.env("WEAVIATE_API_KEY", "secret-key");
-    let ended = start(command).wait().with(0);
+    let ended = start(command).wait().succeeds();
     assert!(
         ended.stderr.contains("started with --ping-url"),
         "{ended:#?}"
@@ -242,7 +242,7 @@ fn secrets_are_not_recorded_and_the_resume_says_so() {
 
 #[test]
 fn a_profile_that_has_become_read_only_refuses_to_block_writes() {
-    let world = World::with(200);
+    let world = World::with_objects(200);
     let write_profile = |more: &str| {
         std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
         let text = format!("[profile.p]\nurl = \"{}\"\n{more}", world.sandbox.url());
@@ -260,7 +260,7 @@ fn a_profile_that_has_become_read_only_refuses_to_block_writes() {
     let before = world.writes();
     world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-        .with(2);
+        .exits(Exit::Usage);
     assert_eq!(world.writes(), before);
 }
 
@@ -268,7 +268,7 @@ fn a_profile_that_has_become_read_only_refuses_to_block_writes() {
 #[ignore = "thorough"]
 fn printed_commands_name_the_state_folder() {
     for (words, jobs) in [("elysiactl jobs resume", 1), ("elysiactl jobs cancel", 0)] {
-        let world = World::with(200);
+        let world = World::with_objects(200);
         let command = || {
             let mut command = world.command(&format!("{BACKUP} --block-writes"));
             command.args(["--state-dir", "it's my $state"]);
@@ -281,8 +281,8 @@ fn printed_commands_name_the_state_folder() {
             "WEAVIATE_URL",
             world.sandbox.url().replace("127.0.0.1", "localhost"),
         );
-        let refused = start(elsewhere).wait().with(8);
-        paste(&world, &refused, words).with(0);
+        let refused = start(elsewhere).wait().exits(Exit::Mismatch);
+        paste(&world, &refused, words).succeeds();
         assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
         assert_eq!(world.archives("out").len(), jobs);
     }
@@ -290,8 +290,8 @@ fn printed_commands_name_the_state_folder() {
 
 #[test]
 fn a_question_that_cannot_be_asked_is_shown() {
-    let world = World::with(20);
-    let ended = world.run("col clear Article").with(15);
+    let world = World::with_objects(20);
+    let ended = world.run("col clear Article").exits(Exit::Declined);
     for words in ["objects", "20", "no terminal to ask: "] {
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }
@@ -313,7 +313,7 @@ fn a_refused_command_does_not_change_what_an_interrupted_run_does() {
         let resume = killed_clear(&world, &format!("{CLEAR} --backup-to out"));
         let refused = world.run(&format!("col clear NightA NightB {mistake}"));
         assert_ne!(refused.code, Some(0), "{refused:#?}");
-        world.run(&resume).with(0);
+        world.run(&resume).succeeds();
         assert_eq!(world.archives("out").len(), 2, "{mistake}");
         assert_eq!(world.store().count("NightB"), 0);
         assert!(world.store().definition("NightB").is_some());
@@ -329,16 +329,16 @@ fn a_backup_with_other_options_does_not_change_an_interrupted_run() {
         let ended = interrupted(&world, "NightA", world.command(words));
         world
             .run(&format!("col backup Night* -o out {mistake}"))
-            .with(8);
+            .exits(Exit::Mismatch);
         std::fs::remove_file(world.at("job.prom")).unwrap();
-        paste(&world, &ended, "elysiactl jobs resume").with(0);
-        let listed = world.run("backups ls --from out").with(0).stdout;
+        paste(&world, &ended, "elysiactl jobs resume").succeeds();
+        let listed = world.run("backups ls --from out").succeeds().stdout;
         assert_eq!(listed.matches("verified").count(), 3, "{listed}");
         assert!(world.path().join("job.prom").exists());
         assert_eq!(
             world
                 .run("jobs ls --unfinished --json")
-                .with(0)
+                .succeeds()
                 .json()
                 .len(),
             1
@@ -351,14 +351,14 @@ fn a_backup_with_other_options_does_not_change_an_interrupted_run() {
 fn a_resumed_clear_does_not_touch_a_collection_that_was_created_again() {
     let world = three_collections();
     let resume = killed_clear(&world, CLEAR);
-    world.run("col rm NightB --force").with(0);
+    world.run("col rm NightB --force").succeeds();
     world.store().fill("NightB", 7, 4, 2);
-    let ended = world.run(&resume).with(8);
+    let ended = world.run(&resume).exits(Exit::Mismatch);
     assert_eq!(
         (world.store().count("NightA"), world.store().count("NightB")),
         (0, 7)
     );
-    paste(&world, &ended, "elysiactl jobs cancel").with(0);
+    paste(&world, &ended, "elysiactl jobs cancel").succeeds();
 }
 
 #[test]
@@ -367,14 +367,14 @@ fn the_job_of_a_deleted_collection_is_not_called_done() {
     let world = three_collections();
     let words = "col backup Night* -o out --batch-size 10 --workers 1 --fail-fast --resume";
     let first = interrupted(&world, "NightA", world.command(words));
-    world.run("col rm NightA --force").with(0);
-    let ended = world.run(words).with(0);
+    world.run("col rm NightA --force").succeeds();
+    let ended = world.run(words).succeeds();
     assert!(
         ended.stderr.contains("`NightA` is no longer selected"),
         "{ended:#?}"
     );
-    let refused = paste(&world, &first, "elysiactl jobs resume").with(8);
-    paste(&world, &refused, "elysiactl jobs cancel").with(0);
+    let refused = paste(&world, &first, "elysiactl jobs resume").exits(Exit::Mismatch);
+    paste(&world, &refused, "elysiactl jobs cancel").succeeds();
     assert_eq!(world.unfinished(), None);
 }
 
@@ -392,10 +392,10 @@ fn a_run_waits_for_a_lost_server_only_once() {
     });
     let ended = world
         .run("col backup Night* -o out --retry-for 1ms")
-        .with(5);
+        .exits(Exit::Exhausted);
     assert!(!ended.stderr.contains("NightB"), "{ended:#?}");
     world.sandbox.faults().clear();
-    paste(&world, &ended, "elysiactl jobs resume").with(0);
+    paste(&world, &ended, "elysiactl jobs resume").succeeds();
     assert_eq!(world.archives("out").len(), 3);
 }
 
@@ -405,7 +405,9 @@ fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_failed
     let world = three_collections();
     let words = "col backup NightB -o out --batch-size 10 --workers 1";
     interrupted(&world, "NightB", world.command(words));
-    let ended = world.run("col backup Night* -o out --verify -v").with(8);
+    let ended = world
+        .run("col backup Night* -o out --verify -v")
+        .exits(Exit::Mismatch);
     for words in [
         "(`NightB`); finished: NightA, NightC\n",
         "verifying the archive of `NightA`\n",
@@ -413,7 +415,7 @@ fn a_run_with_a_refused_collection_says_what_is_finished_and_is_listed_as_failed
     ] {
         assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
     }
-    let listed = world.run("jobs ls --json").with(0).json();
+    let listed = world.run("jobs ls --json").succeeds().json();
     let run = listed.iter().find(|line| line["type"] == "run").unwrap();
     assert_eq!(run["status"], "failed");
 }
@@ -445,9 +447,9 @@ fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease(
             .iter()
             .for_each(|it| std::fs::remove_file(it).unwrap());
         if is_resumed {
-            paste(&world, &ended, "elysiactl jobs resume").with(0);
+            paste(&world, &ended, "elysiactl jobs resume").succeeds();
         } else {
-            world.run("col backup NightA -o out").with(0);
+            world.run("col backup NightA -o out").succeeds();
         }
         assert!(!lease.exists() && papers[1].exists(), "{is_resumed}");
         assert_eq!(std::fs::read_to_string(&papers[0]).unwrap(), report);
@@ -458,10 +460,12 @@ fn a_job_that_was_killed_at_its_last_moment_gets_its_report_and_loses_its_lease(
 #[ignore = "thorough"]
 fn a_refused_restart_shows_all_its_questions() {
     let world = three_collections();
-    world.run("col backup Night* -o out").with(0);
+    world.run("col backup Night* -o out").succeeds();
     let words = "col restore out/Night* --name-suffix Copy --batch-size 10 --workers 1";
     world.run_killed(words, 16, ("POST", "/v1/batch/objects"), Moment::Before);
-    let ended = world.run(&format!("{words} --restart")).with(15);
+    let ended = world
+        .run(&format!("{words} --restart"))
+        .exits(Exit::Declined);
     assert_eq!(
         ended.stderr.matches("no terminal to ask:").count(),
         3,
@@ -471,12 +475,12 @@ fn a_refused_restart_shows_all_its_questions() {
 
 #[test]
 fn a_deleted_folder_is_not_blamed_on_another_run() {
-    let world = World::with(200);
+    let world = World::with_objects(200);
     let ended = interrupted(&world, "Article", world.command(BACKUP));
     std::fs::remove_dir_all(world.path().join("out")).unwrap();
-    paste(&world, &ended, "elysiactl jobs resume").with(10);
+    paste(&world, &ended, "elysiactl jobs resume").exits(Exit::NotFound);
     std::fs::create_dir(world.path().join("out")).unwrap();
-    let ended = paste(&world, &ended, "elysiactl jobs resume").with(0);
+    let ended = paste(&world, &ended, "elysiactl jobs resume").succeeds();
     assert!(
         ended.stderr.contains("was deleted; the backup starts over"),
         "{ended:#?}"
@@ -487,7 +491,7 @@ fn a_deleted_folder_is_not_blamed_on_another_run() {
 #[ignore = "thorough"]
 fn a_job_that_has_moved_with_its_source_belongs_to_the_new_address() {
     for verb in ["backup Article", "copy Article Copy --target-url TARGET"] {
-        let world = World::with(120);
+        let world = World::with_objects(120);
         let target = World::new(Settings::default());
         let moved = World::like(&world.store().snapshot());
         let verb = verb.replace("TARGET", &target.sandbox.url());
@@ -496,7 +500,7 @@ fn a_job_that_has_moved_with_its_source_belongs_to_the_new_address() {
         world.run_killed(&at_old, 5, LISTING, Moment::Before);
         let vouched = world.command(&format!("{at_new} --moved"));
         moved.kill_command(vouched, 3, LISTING, Moment::Before);
-        world.run(&at_old).with(8);
-        world.run(&at_new).with(0);
+        world.run(&at_old).exits(Exit::Mismatch);
+        world.run(&at_new).succeeds();
     }
 }

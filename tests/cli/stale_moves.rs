@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Object};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::copies::empty;
 
@@ -17,21 +17,23 @@ const COPY: &str = "col copy Article Copy --batch-size 10 --workers 1 --resume";
 #[ignore = "thorough"]
 fn an_alias_that_another_move_has_switched_is_not_taken_back() {
     for flag in ["--block-writes", "--catch-up"] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         let store = world.store().clone();
         store.fill("Third", 5, 4, 1);
         store.add_alias("Current", "Article");
         world.at_request(2, BATCH, move || store.add_alias("Current", "Third"));
         world
             .run(&format!("{COPY} {flag} --switch-alias Current"))
-            .with(8);
+            .exits(Exit::Mismatch);
         assert!(world.store().read_only_shards("Article").is_empty());
         let job = world.unfinished().unwrap();
         let writes = world.writes();
-        let ended = world.run(&format!("jobs resume {job}")).with(8);
+        let ended = world
+            .run(&format!("jobs resume {job}"))
+            .exits(Exit::Mismatch);
         assert!(ended.stderr.contains("now leads to `Third`"), "{ended:#?}");
         assert_eq!(world.writes(), writes);
-        world.run(&format!("jobs cancel {job}")).with(0);
+        world.run(&format!("jobs cancel {job}")).succeeds();
         assert_eq!(world.store().aliases()["Current"], "Third");
     }
 }
@@ -40,12 +42,12 @@ fn an_alias_that_another_move_has_switched_is_not_taken_back() {
 #[ignore = "thorough"]
 fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
     for flag in ["--block-writes", "--catch-up"] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         let words = format!("{COPY} {flag} --switch-alias Current");
         world.run_killed(&words, 2, BATCH, Moment::After);
         world.store().add_alias("Current", "Copy");
         let before = world.store().dump("Copy");
-        let ended = world.run(&words).with(8);
+        let ended = world.run(&words).exits(Exit::Mismatch);
         assert!(
             ended.stderr.contains("`Copy` was not changed"),
             "{ended:#?}"
@@ -57,7 +59,7 @@ fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
         assert!(world.store().dump("Copy") == before);
 
         world.store().add_alias("Current", "Article");
-        world.run(&words).with(0);
+        world.run(&words).succeeds();
         world.assert_equal("Article", "Copy");
     }
 }
@@ -65,7 +67,7 @@ fn a_move_writes_nothing_once_somebody_else_has_switched_its_alias() {
 #[test]
 #[ignore = "thorough"]
 fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = format!("{COPY} --block-writes");
     // A long pause alone does not stop the second run.
     for (number, kind) in [(2, BATCH), (1, SHARDS)] {
@@ -75,14 +77,14 @@ fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
     }
     world.store().fill("Copy", 3, 4, 9);
     for flag in ["--dry-run", "", ""] {
-        let ended = world.run(&format!("{words} {flag}")).with(8);
+        let ended = world.run(&format!("{words} {flag}")).exits(Exit::Mismatch);
         assert!(
             ended.stderr.contains("others have written 3 objects"),
             "{ended:#?}"
         );
         assert_eq!(world.store().count("Copy"), 33);
     }
-    world.run(&format!("{words} --moved")).with(0);
+    world.run(&format!("{words} --moved")).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -91,7 +93,7 @@ fn writes_to_the_target_of_an_interrupted_move_are_undone_only_on_request() {
 fn a_nudge_that_is_undone_after_a_long_pause_is_no_write_of_others() {
     for flag in ["--catch-up", "--sync"] {
         for has_other_writer in [false, true] {
-            let world = World::with(30);
+            let world = World::with_objects(30);
             let words = format!("{COPY} {flag}");
             // The second attempt sends the interrupted batch with nudged vectors.
             for number in [3, 1] {
@@ -110,16 +112,19 @@ fn a_nudge_that_is_undone_after_a_long_pause_is_no_write_of_others() {
                 world.store().fill("Copy", 1, 4, 9);
                 let before = world.store().dump("Copy");
                 for _ in 0..2 {
-                    world.run(&words).with(8).assert_says("others have written");
+                    world
+                        .run(&words)
+                        .exits(Exit::Mismatch)
+                        .assert_says("others have written");
                 }
                 assert!(world.store().dump("Copy") == before);
                 let job = world.unfinished().unwrap();
-                world.run(&format!("jobs cancel {job} --force")).with(0);
+                world.run(&format!("jobs cancel {job} --force")).succeeds();
                 let mut left = world.store().dump("Copy");
                 left.retain(|object| !source.contains(object));
                 assert_eq!(left.len(), 1, "only the other writer's object differs");
             } else {
-                world.run(&words).with(0);
+                world.run(&words).succeeds();
                 world.assert_equal("Article", "Copy");
             }
         }
@@ -133,7 +138,7 @@ fn a_killed_or_refused_attempt_after_a_nudge_causes_no_false_alarm() {
         ("--catch-up", true),
         ("--catch-up", false),
     ] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         let words = format!("{COPY} {flag}");
         for number in [3, 1] {
             world.run_killed(&words, number, BATCH, Moment::After);
@@ -145,17 +150,17 @@ fn a_killed_or_refused_attempt_after_a_nudge_causes_no_false_alarm() {
         } else {
             world
                 .run(&format!("{words} --switch-alias Article"))
-                .with(7);
+                .exits(Exit::TargetRefused);
         }
         world.store().advance_clock(Duration::from_hours(1));
-        world.run(&words).with(0);
+        world.run(&words).succeeds();
         world.assert_equal("Article", "Copy");
     }
 }
 
 #[test]
 fn an_attempt_that_dies_while_it_undoes_nudges_hides_no_new_object_of_others() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = format!("{COPY} --catch-up");
     for number in [3, 1] {
         world.run_killed(&words, number, BATCH, Moment::After);
@@ -165,14 +170,14 @@ fn an_attempt_that_dies_while_it_undoes_nudges_hides_no_new_object_of_others() {
     assert!(ended.signal.is_some(), "{ended:#?}");
     world.store().fill("Copy", 1, 4, 9);
     let before = world.store().dump("Copy");
-    let ended = world.run(&words).with(8);
+    let ended = world.run(&words).exits(Exit::Mismatch);
     ended.assert_says("others have written 1 object");
     assert!(world.store().dump("Copy") == before);
 }
 
 #[test]
 fn a_later_change_of_a_nudged_object_is_a_write_of_others() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let store = world.store();
     let words = format!("{COPY} --catch-up");
     for number in [3, 1] {
@@ -190,13 +195,13 @@ fn a_later_change_of_a_nudged_object_is_a_write_of_others() {
     let mut object = Object::clone(&store.object("Copy", "", id).unwrap());
     object.updated += 3_600_000;
     store.put("Copy", "", id, Some(object));
-    let ended = world.run(&words).with(8);
+    let ended = world.run(&words).exits(Exit::Mismatch);
     ended.assert_says("others have written 1 object");
 }
 
 #[test]
 fn a_refused_attempt_hides_no_later_write_of_others() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = format!("{COPY} --catch-up");
     for number in [3, 1] {
         world.run_killed(&words, number, BATCH, Moment::After);
@@ -204,47 +209,52 @@ fn a_refused_attempt_hides_no_later_write_of_others() {
     world.store().advance_clock(Duration::from_hours(1));
     world
         .run(&format!("{words} --switch-alias Article"))
-        .with(7);
+        .exits(Exit::TargetRefused);
     world.store().fill("Copy", 1, 4, 9);
     let written = world.store().count("Copy");
-    world.run(&words).with(8).assert_says("others have written");
+    world
+        .run(&words)
+        .exits(Exit::Mismatch)
+        .assert_says("others have written");
     assert_eq!(world.store().count("Copy"), written);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_job_that_has_left_its_source_blocked_is_kept_and_succeeds_again_only_while_the_block_lasts() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let words = format!("{COPY} --block-writes --leave-blocked");
-    world.run(&words).with(0);
-    world.run("jobs prune --older-than 0s").with(8);
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
+    world
+        .run("jobs prune --older-than 0s")
+        .exits(Exit::Mismatch);
+    world.run(&words).succeeds();
     let other = world
         .run("col backup Article --block-writes --state-dir other")
-        .with(0);
+        .succeeds();
     assert!(
         other.stderr.contains("already has read-only shards"),
         "{other:#?}"
     );
     world
         .run(&format!("jobs cancel {}", world.jobs()[0].job))
-        .with(0);
-    world.run(&words).with(8);
-    world.run("jobs prune --older-than 0s").with(0);
+        .succeeds();
+    world.run(&words).exits(Exit::Mismatch);
+    world.run("jobs prune --older-than 0s").succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn cancel_allows_writes_to_every_source_even_if_it_cannot_record_that() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     world.store().fill("Author", 10, 4, 1);
     world
         .run("col copy Article Author --to : --name-suffix Next --block-writes --leave-blocked")
-        .with(0);
+        .succeeds();
     let job = world.jobs()[0].job.to_string();
     let folder = world.state_dir().join("jobs").join(&job);
     std::fs::create_dir(folder.join("obligations.json.tmp")).unwrap();
-    let ended = world.run(&format!("jobs cancel {job}")).with(1);
+    let ended = world.run(&format!("jobs cancel {job}")).exits(Exit::Failed);
     assert!(
         ended.stderr.contains("writes are allowed again"),
         "{ended:#?}"
@@ -257,7 +267,7 @@ fn cancel_allows_writes_to_every_source_even_if_it_cannot_record_that() {
 #[test]
 fn an_alias_is_not_switched_if_selected_ids_are_missing() {
     for flag in ["--block-writes", "--catch-up"] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         world.store().add_alias("Current", "Article");
         let ids = format!(
             "{}\n{}\n",
@@ -267,7 +277,7 @@ fn an_alias_is_not_switched_if_selected_ids_are_missing() {
         std::fs::write(world.path().join("ids"), ids).unwrap();
         let ended = world
             .run(&format!("{COPY} {flag} --switch-alias Current --ids @ids"))
-            .with(3);
+            .exits(Exit::Incomplete);
         assert!(
             ended.stderr.contains("the alias was not changed"),
             "{ended:#?}"
@@ -281,11 +291,11 @@ fn an_alias_is_not_switched_if_selected_ids_are_missing() {
 fn a_block_that_is_lost_after_the_switch_makes_the_move_incomplete() {
     let words = format!("{COPY} --block-writes --switch-alias Current --drain 1ms");
     for (killed, code) in [
-        (None, 3),
-        (Some(Moment::After), 3),
-        (Some(Moment::Before), 0),
+        (None, Exit::Incomplete),
+        (Some(Moment::After), Exit::Incomplete),
+        (Some(Moment::Before), Exit::Done),
     ] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         let store = world.store().clone();
         store.add_alias("Current", "Article");
         let restart = move || store.set_read_only("Article", false);
@@ -296,10 +306,10 @@ fn a_block_that_is_lost_after_the_switch_makes_the_move_incomplete() {
             }
             None => world.at_request(1, ALIAS, restart),
         }
-        let ended = world.run(&words).with(code);
+        let ended = world.run(&words).exits(code);
         assert_eq!(
             ended.stderr.contains("may be only in the source"),
-            code == 3,
+            code == Exit::Incomplete,
             "{ended:#?}"
         );
         assert_eq!(world.store().aliases()["Current"], "Copy");
@@ -321,7 +331,7 @@ fn a_tenant_that_is_created_or_deactivated_after_the_switch_makes_the_move_incom
             .run(&format!(
                 "{COPY} --block-writes --switch-alias Current --drain 1ms"
             ))
-            .with(3);
+            .exits(Exit::Incomplete);
         assert!(
             ended.stderr.contains(&format!("tenant `{tenant}`")),
             "{ended:#?}"
@@ -336,7 +346,7 @@ fn cancel_says_whether_applications_use_the_target() {
         (Moment::Before, "partly copied"),
         (Moment::After, "`Copy` is kept and in use"),
     ] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         world.store().add_alias("Current", "Article");
         world.run_killed(
             &format!("{COPY} --block-writes --switch-alias Current --drain 1ms"),
@@ -346,7 +356,7 @@ fn cancel_says_whether_applications_use_the_target() {
         );
         let ended = world
             .run(&format!("jobs cancel {}", world.unfinished().unwrap()))
-            .with(0);
+            .succeeds();
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }
 }
@@ -354,16 +364,16 @@ fn cancel_says_whether_applications_use_the_target() {
 #[test]
 #[ignore = "thorough"]
 fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_target() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = format!("{COPY} --block-writes");
     world.run_killed(&words, 2, BATCH, Moment::After);
     world.store().add_alias("ByHand", "Copy");
     world.store().fill("Copy", 3, 4, 9);
     let before = world.store().dump("Copy");
-    let ended = world.run(&words).with(8);
+    let ended = world.run(&words).exits(Exit::Mismatch);
     assert!(ended.stderr.contains("alias `ByHand`"), "{ended:#?}");
     assert!(world.store().dump("Copy") == before);
-    world.run(&format!("{words} --moved")).with(0);
+    world.run(&format!("{words} --moved")).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -371,7 +381,7 @@ fn an_interrupted_move_stops_at_once_if_somebody_has_pointed_an_alias_at_its_tar
 #[ignore = "thorough"]
 fn an_alias_with_the_name_of_one_of_the_source_stops_a_move_unless_the_job_has_copied_it() {
     for is_by_hand in [true, false] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         let other = empty();
         world.store().add_alias("News", "Article");
         let words = format!(
@@ -389,6 +399,10 @@ fn an_alias_with_the_name_of_one_of_the_source_stops_a_move_unless_the_job_has_c
             other.store().add_alias("News", "Article");
         }
         assert_eq!(other.store().aliases()["News"], "Article");
-        world.run(&words).with(if is_by_hand { 8 } else { 0 });
+        world.run(&words).exits(if is_by_hand {
+            Exit::Mismatch
+        } else {
+            Exit::Done
+        });
     }
 }

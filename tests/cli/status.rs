@@ -4,17 +4,20 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 fn safe_world() -> World {
-    let world = World::with(6);
-    world.run("col backup --all --verify").with(0);
+    let world = World::with_objects(6);
+    world.run("col backup --all --verify").succeeds();
     world
 }
 
 #[track_caller]
 fn problem(world: &World, flags: &str, topic: &str) -> Value {
-    let lines = world.run(&format!("status --json {flags}")).with(13).json();
+    let lines = world
+        .run(&format!("status --json {flags}"))
+        .exits(Exit::Difference)
+        .json();
     let found = lines
         .iter()
         .find(|it| it["topic"] == topic && it["is_problem"] == true);
@@ -35,9 +38,9 @@ fn a_restore_whose_collection_was_deleted_is_to_be_cancelled() {
         "col restore --from backups --latest Article --name Copy --batch-size 1 --workers 1";
     world.run_killed(restore, 3, ("POST", "/v1/batch/objects"), Moment::After);
     assert!(remedy(&problem(&world, "", "jobs")).starts_with("jobs resume"));
-    world.run("col rm Copy --force").with(0);
-    world.run(remedy(&problem(&world, "", "jobs"))).with(0);
-    world.run("status").with(0);
+    world.run("col rm Copy --force").succeeds();
+    world.run(remedy(&problem(&world, "", "jobs"))).succeeds();
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -51,48 +54,56 @@ fn an_interrupted_drill_is_not_called_a_restore() {
         found["message"].as_str().unwrap().starts_with("drill "),
         "{found}"
     );
-    world.run(remedy(&found)).with(0);
-    world.run("status").with(0);
+    world.run(remedy(&found)).succeeds();
+    world.run("status").succeeds();
 }
 
 #[test]
 fn a_misspelt_name_gets_a_remedy_that_works() {
-    let world = World::with(6);
+    let world = World::with_objects(6);
     let found = problem(&world, "Articel", "backups");
     assert_eq!(
         found["message"],
         "not on the server, and no complete archive: Articel"
     );
-    assert!(world.run(remedy(&found)).with(0).stdout.contains("Article"));
+    assert!(
+        world
+            .run(remedy(&found))
+            .succeeds()
+            .stdout
+            .contains("Article")
+    );
 }
 
 #[test]
 #[ignore = "thorough"]
 fn missing_unverified_old_and_shrunken_backups_are_problems() {
-    let world = World::with(6);
+    let world = World::with_objects(6);
     assert_eq!(
         problem(&world, "", "backups")["message"],
         "no complete archive: Article"
     );
-    world.run("col backup Article").with(0);
-    world.run(remedy(&problem(&world, "", "backups"))).with(0);
-    world.run("status").with(0);
+    world.run("col backup Article").succeeds();
+    world
+        .run(remedy(&problem(&world, "", "backups")))
+        .succeeds();
+    world.run("status").succeeds();
     problem(&world, "--max-age 1ns", "backups");
     problem(&world, "--max-drill-age 8d", "drill");
     world
         .run("col clear Article --method by-id --force")
-        .with(0);
+        .succeeds();
     let emptied = problem(&world, "", "shrunk");
     assert_eq!(
         emptied["message"],
         "`Article` has 0 objects, and its last archive 6"
     );
-    world.run(remedy(&emptied)).with(0);
-    world.run(remedy(&problem(&world, "", "shrunk"))).with(0);
-    world.run("status").with(0);
-    world.run("col rm Article --force").with(0);
-    world.run(remedy(&problem(&world, "", "shrunk"))).with(0);
-    world.run("status").with(0);
+    world.run(remedy(&emptied)).succeeds();
+    world.run(remedy(&problem(&world, "", "shrunk"))).succeeds();
+    world.run("status").succeeds();
+    world.run("col rm Article --force").succeeds();
+    world.run(remedy(&problem(&world, "", "shrunk"))).succeeds();
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -104,7 +115,7 @@ fn a_thousand_collections_fit_on_one_screen_with_problems_first() {
         world.store().set_read_only(&name, true);
     }
     let before = world.sandbox.requests().len();
-    let text = world.run("status").with(13).stdout;
+    let text = world.run("status").exits(Exit::Difference).stdout;
     assert!(world.sandbox.requests().len() - before < 20);
     assert!(
         text.lines().count() < 20 && text.contains("and 997 more") && text.contains("shards (998)"),
@@ -117,7 +128,10 @@ fn a_thousand_collections_fit_on_one_screen_with_problems_first() {
 fn without_the_server_the_archives_are_still_shown() {
     let world = safe_world();
     world.sandbox.refuse_connections(Duration::from_secs(3600));
-    let text = world.run("status --wait-for-server 1ms").with(13).stdout;
+    let text = world
+        .run("status --wait-for-server 1ms")
+        .exits(Exit::Difference)
+        .stdout;
     assert!(
         text.starts_with("PROBLEM  server") && text.contains("can restore Article: 6 objects"),
         "{text}"
@@ -141,19 +155,21 @@ fn a_killed_backup_shows_as_a_job_with_tenants_left_active() {
         Moment::After,
     );
     problem(&world, "", "jobs");
-    world.run(remedy(&problem(&world, "", "tenants"))).with(0);
-    world.run("status").with(0);
+    world
+        .run(remedy(&problem(&world, "", "tenants")))
+        .succeeds();
+    world.run("status").succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_standby_may_lag_only_so_far() {
     let world = safe_world();
-    world.run("col copy Article Spare --sync").with(0);
+    world.run("col copy Article Spare --sync").succeeds();
     assert!(
         world
             .run("status Article")
-            .with(0)
+            .succeeds()
             .stdout
             .contains("behind")
     );
@@ -163,7 +179,7 @@ fn a_standby_may_lag_only_so_far() {
             "Article --max-lag 1ns",
             "standbys",
         )))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -177,7 +193,7 @@ fn status_and_health_name_read_only_shards() {
     assert!(
         world
             .run("health")
-            .with(0)
+            .succeeds()
             .stdout
             .contains("1 shard of Article")
     );
@@ -188,24 +204,26 @@ fn status_and_health_name_read_only_shards() {
 fn a_promoted_standby_is_a_problem_until_a_sync_passes() {
     let world = safe_world();
     let sync = "col copy Article Spare --sync --resume";
-    world.run(sync).with(0);
+    world.run(sync).succeeds();
     world.store().fill("Spare", 1, 4, 2);
-    world.run(&format!("{sync} --dry-run")).with(8);
-    world.run("status Article").with(0);
-    world.run(sync).with(8);
+    world
+        .run(&format!("{sync} --dry-run"))
+        .exits(Exit::Mismatch);
+    world.run("status Article").succeeds();
+    world.run(sync).exits(Exit::Mismatch);
     let found = problem(&world, "Article", "standbys");
     assert!(found["message"].to_string().contains("no longer a standby"));
     world
         .store()
         .put("Spare", "", sample_id("Spare", 2, 0), None);
-    world.run(sync).with(0);
-    world.run("status Article").with(0);
+    world.run(sync).succeeds();
+    world.run("status Article").succeeds();
 }
 
 #[test]
 fn a_node_that_the_server_no_longer_lists_is_a_problem() {
     let world = World::over(Default::default(), elysiactl::sandbox::Store::cluster(3));
-    world.run("status").with(0);
+    world.run("status").succeeds();
     world.store().set_down(3, true);
     let message = "nodes that are not healthy: node3";
     assert_eq!(problem(&world, "", "server")["message"], message);
@@ -213,13 +231,13 @@ fn a_node_that_the_server_no_longer_lists_is_a_problem() {
 
 #[test]
 fn the_tenants_that_a_killed_restore_has_left_active_are_named() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let mut definition = sample_definition("Shop");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
     world.store().add_tenant("Shop", "amber", Activity::Hot);
     world.store().fill("Shop", 6, 4, 1);
-    world.run("col backup --all --verify").with(0);
+    world.run("col backup --all --verify").succeeds();
     world.store().fill("Shop", 6, 0, 1);
     world.store().set_activity("Shop", "amber", Activity::Cold);
     let restore = "col restore --latest Shop --merge --force --batch-size 1 --workers 1";
@@ -232,12 +250,12 @@ fn the_tenants_that_a_killed_restore_has_left_active_are_named() {
             .ends_with("of `Shop` active: amber"),
         "{found}"
     );
-    world.run(remedy(&found)).with(0);
+    world.run(remedy(&found)).succeeds();
 }
 
 #[test]
 fn the_active_window_of_a_killed_restore_into_a_new_collection_is_named() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let mut definition = sample_definition("Shop");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     let store = world.store();
@@ -247,7 +265,7 @@ fn the_active_window_of_a_killed_restore_into_a_new_collection_is_named() {
     ('b'..='l').for_each(|it| store.set_activity("Shop", &it.to_string(), Activity::Cold));
     world
         .run("col backup --all --verify --activate-tenants")
-        .with(0);
+        .succeeds();
     let restore = "col restore --latest Shop --name Copy --batch-size 1 --workers 1";
     world.run_killed(restore, 5, ("POST", "/v1/batch/objects"), Moment::Before);
     let mut active = store.tenants("Copy");

@@ -4,11 +4,11 @@ use std::io::{Read as _, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use support::program::{World, start};
+use support::program::{Exit, World, start};
 
 #[test]
 fn no_suggestion_leads_to_a_deletion() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     for words in [
         "jobs rm 7",
         "backups clear",
@@ -27,7 +27,7 @@ fn no_suggestion_leads_to_a_deletion() {
 
 #[test]
 fn no_suggestion_names_an_unlike_or_opposite_flag() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     for (words, hint) in [
         ("col backup Article --no-verify", "col backup --help"),
         ("col copy A B --replace", "col copy --help"),
@@ -38,28 +38,34 @@ fn no_suggestion_names_an_unlike_or_opposite_flag() {
             "put --live after the arguments",
         ),
     ] {
-        let said = world.run(words).with(2).stderr;
+        let said = world.run(words).exits(Exit::Usage).stderr;
         assert!(said.contains(hint), "{said}");
     }
 }
 
 #[test]
 fn a_restore_of_a_collection_names_latest() {
-    let world = World::with(1);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(1);
+    world.run("col backup Article").succeeds();
     for words in ["col restore Article", "col restore Article --from backups"] {
-        assert!(world.run(words).with(10).stderr.contains("add --latest"));
+        assert!(
+            world
+                .run(words)
+                .exits(Exit::NotFound)
+                .stderr
+                .contains("add --latest")
+        );
     }
 }
 
 #[test]
 fn only_a_variable_near_a_known_one_gets_a_warning() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let mut command = world.command("jobs ls");
     for name in ["ENCRPYT_TO", "ENCRYPT", "ENCRYPT_TO", "JOB", "OUR_TEAM"] {
         command.env(format!("ELYSIACTL_{name}"), "x");
     }
-    let said = start(command).wait().with(0).stderr;
+    let said = start(command).wait().succeeds().stderr;
     let counts =
         ["warning:", "did you mean `ELYSIACTL_ENCRYPT_TO`?"].map(|it| said.matches(it).count());
     assert_eq!(counts, [2, 2], "{said}");
@@ -67,7 +73,7 @@ fn only_a_variable_near_a_known_one_gets_a_warning() {
 
 #[test]
 fn the_first_retry_has_the_hint() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     world.sandbox.refuse_connections(Duration::from_secs(3600));
     let said = world.start("col backup Article -v").says("; retry 2 in");
     assert_eq!(
@@ -80,13 +86,13 @@ fn the_first_retry_has_the_hint() {
 
 #[test]
 fn a_dry_run_names_the_variable_that_asks_for_it() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let mut command = world.command("col backup Article");
     command.env("ELYSIACTL_DRY_RUN", "1");
     assert!(
         start(command)
             .wait()
-            .with(0)
+            .succeeds()
             .stderr
             .contains("`ELYSIACTL_DRY_RUN` is set")
     );
@@ -94,19 +100,25 @@ fn a_dry_run_names_the_variable_that_asks_for_it() {
 
 #[test]
 fn rm_says_what_to_do_with_an_archive_that_cannot_be_opened() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let path = world
         .run("col backup Article --format jsonl")
-        .with(0)
+        .succeeds()
         .path();
     std::fs::remove_file(world.path().join(&path).join("manifest.json")).unwrap();
     let words = format!("backups rm {} --force", path.file_name().unwrap().display());
-    assert!(world.run(&words).with(2).stderr.contains("by hand"));
+    assert!(
+        world
+            .run(&words)
+            .exits(Exit::Usage)
+            .stderr
+            .contains("by hand")
+    );
 }
 
 #[test]
 fn a_first_guess_leads_on() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     for (words, hint) in [
         (
             "col backup Article --keep-daily 3",
@@ -121,7 +133,7 @@ fn a_first_guess_leads_on() {
         ("col clear Article -y", "--force"),
         ("col restore x --overwrite", "--merge"),
     ] {
-        let said = world.run(words).with(2).stderr;
+        let said = world.run(words).exits(Exit::Usage).stderr;
         assert!(
             said.contains(hint) && !said.contains("--keep-tag"),
             "{said}"
@@ -132,8 +144,8 @@ fn a_first_guess_leads_on() {
 
 #[test]
 fn the_commands_that_hints_about_archives_name_work() {
-    let world = World::with(1);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(1);
+    world.run("col backup Article").succeeds();
     for words in [
         "backups ls backups",
         "col verify Article",
@@ -144,7 +156,7 @@ fn the_commands_that_hints_about_archives_name_work() {
         assert!(
             world
                 .run(command.expect(&said))
-                .with(0)
+                .succeeds()
                 .stdout
                 .contains("Article")
         );
@@ -154,7 +166,7 @@ fn the_commands_that_hints_about_archives_name_work() {
 #[test]
 fn the_grpc_port_in_the_url_is_recognised() {
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let address = port.local_addr().unwrap();
     let is_over = AtomicBool::new(false);
     let said = std::thread::scope(|scope| {

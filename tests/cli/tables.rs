@@ -15,7 +15,7 @@ use parquet::data_type::{Int96, Int96Type};
 use parquet::file::properties::WriterProperties;
 use parquet::file::writer::SerializedFileWriter;
 use serde_json::{Value, json};
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 const ID: &str = "00000000-0000-4000-8000-00000000000a";
 
@@ -129,12 +129,12 @@ fn a_cell_arrives_exactly_or_costs_one_object_and_names_the_cause() {
         let ended = restore(&world, "a.csv", text, "--verify");
         match expected {
             Ok(value) => {
-                ended.with(0);
+                ended.succeeds();
                 assert_eq!(arrived(&world), [json!({"p": value}), json!({})], "{cell}");
             }
             Err(cause) => {
                 ended.assert_has(cause);
-                ended.with(3).assert_has("line 2, `p`: `");
+                ended.exits(Exit::Incomplete).assert_has("line 2, `p`: `");
                 assert_eq!(arrived(&world), [json!({})], "{cell}");
             }
         }
@@ -290,12 +290,12 @@ fn every_column_has_a_target_or_the_file_is_refused() {
         let ended = restore(&world, name, text.replace('@', ID), flags);
         match expected {
             Ok(object) => assert_eq!(
-                (ended.with(0).code, arrived(&world)),
+                (ended.succeeds().code, arrived(&world)),
                 (Some(0), vec![object.clone()]),
                 "{text}"
             ),
             Err((code, words)) => {
-                ended.with(*code).assert_has(words);
+                ended.exits_with_code(*code).assert_has(words);
                 assert_eq!(world.store().collections().is_empty(), *code != 3, "{text}");
             }
         }
@@ -306,7 +306,7 @@ fn every_column_has_a_target_or_the_file_is_refused() {
 fn the_plan_shows_what_becomes_of_each_column() {
     let world = world(&[("n", "int")]);
     let text = format!(",id,n,vector\n0,{ID},1,[1 2 3]");
-    let ended = restore(&world, "a.csv", text, "--dry-run").with(0);
+    let ended = restore(&world, "a.csv", text, "--dry-run").succeeds();
     ended.assert_has("`n` (text) -> property `n` (int)");
     ended.assert_has("`vector` (text) -> vector, 3 dimensions");
     ended.assert_has("left out: it numbers the rows");
@@ -369,7 +369,7 @@ fn parquet_values_become_what_the_definition_declares() {
             parquet(vec![("ID", uuids()), ("p", column)]),
             flags,
         )
-        .with(0);
+        .succeeds();
         assert_eq!(arrived(&world), [expected]);
     }
 
@@ -379,7 +379,7 @@ fn parquet_values_become_what_the_definition_declares() {
         Arc::new(Float64Array::from(vec![1.5, f64::INFINITY])),
     )]);
     restore(&world, "a.parquet", file, "--derive-ids")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has("row 2, `p`: `Infinity`");
     assert_eq!(arrived(&world), [json!({"p": 1.5})]);
 }
@@ -407,7 +407,7 @@ fn an_int96_time_keeps_its_year_and_its_nanoseconds() {
         file.into_inner().unwrap(),
         "--derive-ids",
     )
-    .with(0);
+    .succeeds();
     assert_eq!(
         arrived(&world),
         [json!({"p": "9999-12-31T00:00:00.000001234Z"})]
@@ -625,7 +625,7 @@ fn a_random_table_arrives_with_every_value_in_each_dialect() {
             write(&world, &format!("all/{dialect}.{extension}"), bytes);
             expected.extend(rows);
         }
-        world.run("col restore ./all --schema t.json").with(0);
+        world.run("col restore ./all --schema t.json").succeeds();
         let arrived = arrived(&world);
         assert_eq!(arrived.len(), expected.len());
         for (number, (arrived, expected)) in arrived.iter().zip(&expected).enumerate() {
@@ -683,13 +683,13 @@ fn a_file_is_read_at_most_three_times() {
             let mut command = world.command(&format!("col restore ./{name} {flags}"));
             let hook = "/bin/sh -c 'read -r _ bytes < /proc/$PPID/io; echo $bytes > read'";
             command.args(["--on-success", hook]);
-            support::program::start(command).wait().with(0);
+            support::program::start(command).wait().succeeds();
             let times =
                 text("read").trim().parse::<f64>().unwrap() / world.size(name.as_ref()) as f64;
             // The rest is for the first bytes that show the kind of the file, and for other files.
             assert!((1.0..3.3).contains(&times), "{name} {flags}: {times}");
         }
-        world.run("col rm T --force").with(0);
+        world.run("col rm T --force").succeeds();
     }
 }
 
@@ -733,14 +733,14 @@ fn a_file_beyond_a_limit_is_refused_in_few_words() {
             "MiB of blanks",
         ),
     ] {
-        let ended = restore(&world(&[]), name, text, "").with(14);
+        let ended = restore(&world(&[]), name, text, "").exits(Exit::Incompatible);
         ended.assert_has(words);
         assert!(ended.stderr.len() < 1_000);
     }
     // Frames of zstd may follow each other.
     let frame = |text: &str| zstd::encode_all(text.as_bytes(), 1).unwrap();
     let bytes = [frame("[{\"a\":\""), frame(&"a".repeat(1 << 20)).repeat(257)].concat();
-    let ended = restore(&world(&[]), "a.json.zst", bytes, "").with(14);
+    let ended = restore(&world(&[]), "a.json.zst", bytes, "").exits(Exit::Incompatible);
     ended.assert_has("the value at byte 1 is longer than 256 MiB");
 }
 
@@ -783,7 +783,7 @@ fn small_text_files_are_read_as_editors_save_them() {
             text,
             "--env-file env --schema-patch patch.json --api-key-file key",
         )
-        .with(0);
+        .succeeds();
         assert_eq!(arrived(&world), [json!({"title": "Moss"})]);
     }
 }
@@ -799,11 +799,13 @@ fn all_collections_of_a_file_are_created_although_they_refer_to_each_other() {
     );
     world
         .run("col create t.json")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_has("did you mean `text`?");
-    world.run("col create both.json --name A").with(14);
+    world
+        .run("col create both.json --name A")
+        .exits(Exit::Incompatible);
     assert!(world.store().collections().is_empty());
-    world.run("col create both.json").with(0);
+    world.run("col create both.json").succeeds();
     for (name, other) in [("A", "B"), ("B", "A")] {
         assert_eq!(
             world.store().definition(name).unwrap()["properties"][0]["dataType"],
@@ -825,7 +827,7 @@ fn an_export_that_failed_or_lacks_a_node_is_no_success() {
         write(&world, "export/export_metadata.json", metadata.to_string());
         world
             .run("col restore ./export --schema t.json")
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_has(words);
     }
 }
@@ -833,7 +835,7 @@ fn an_export_that_failed_or_lacks_a_node_is_no_success() {
 #[test]
 fn a_copy_that_would_need_a_tenant_creates_nothing() {
     let world = world(&[]);
-    restore(&world, "a.csv", format!("id\n{ID}"), "").with(0);
+    restore(&world, "a.csv", format!("id\n{ID}"), "").succeeds();
     write(
         &world,
         "patch.json",
@@ -841,7 +843,7 @@ fn a_copy_that_would_need_a_tenant_creates_nothing() {
     );
     world
         .run("col copy T Shops --schema-patch patch.json")
-        .with(14);
+        .exits(Exit::Incompatible);
     assert_eq!(world.store().collections(), ["T"]);
 }
 
@@ -852,19 +854,19 @@ fn a_backup_warns_of_a_reference_to_a_deleted_collection() {
     let to = |name: &str, target: &str| json!({"name": name, "dataType": [target]});
     let classes = json!([{"class": "Tag"}, {"class": "T", "properties": [to("next", "T"), to("old", "Tag")]}]);
     write(&world, "t.json", classes.to_string());
-    world.run("col create t.json").with(0);
-    let ended = world.run("col backup T -o before").with(0);
+    world.run("col create t.json").succeeds();
+    let ended = world.run("col backup T -o before").succeeds();
     assert!(!ended.stderr.contains("warning:"), "{ended:#?}");
-    world.run("col rm Tag --force").with(0);
-    let ended = world.run("col backup T -o out").with(0);
+    world.run("col rm Tag --force").succeeds();
+    let ended = world.run("col backup T -o out").succeeds();
     ended.assert_has("property `old` of `T` refers to `Tag`, which does not exist");
     assert!(!ended.has("--with-references"), "{ended:#?}");
     let restore = format!("col restore {} --name New", ended.path().display());
     world
         .run(&restore)
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_has("pass --property next");
-    world.run(&format!("{restore} --property next")).with(0);
+    world.run(&format!("{restore} --property next")).succeeds();
 }
 
 #[test]
@@ -915,7 +917,9 @@ fn a_backup_of_the_server_itself_is_named() {
         "night/backup_config.json",
         "night/node1/backup.json",
     ] {
-        let ended = world.run(&format!("col restore ./{path}")).with(14);
+        let ended = world
+            .run(&format!("col restore ./{path}"))
+            .exits(Exit::Incompatible);
         ended.assert_has("a backup of the server itself");
     }
 }
@@ -946,7 +950,9 @@ fn dates_are_spelled_as_the_server_returns_them() {
             let world = world(&[]);
             write(&world, "t.json", definition.to_string());
             write(&world, "a.json", file.to_string());
-            world.run(&format!("col restore ./a.json {flags}")).with(0);
+            world
+                .run(&format!("col restore ./a.json {flags}"))
+                .succeeds();
             assert_eq!(arrived(&world), [properties(stored)], "{flags}");
         }
     }
@@ -968,60 +974,78 @@ fn what_is_left_out_or_made_up_is_named() {
             "a.json",
             first.as_str(),
             "--properties-from payload --name T",
-            3,
+            Exit::Incomplete,
             "one page of a longer reply",
         ),
         (
             "a.json",
             last.as_str(),
             "--properties-from payload --name T",
-            0,
+            Exit::Done,
             "1 object",
         ),
         (
             "a.csv",
             ",title\n0,a\n1,b",
             "--derive-ids",
-            0,
+            Exit::Done,
             "it numbers the rows",
         ),
         (
             "a.csv",
             ",title\n0,a\n7,b",
             "--derive-ids",
-            3,
+            Exit::Incomplete,
             "may hold keys",
         ),
-        ("a.csv", ",id\n7,@", "", 0, "may hold keys"),
+        ("a.csv", ",id\n7,@", "", Exit::Done, "may hold keys"),
         (
             "a.csv",
             ",title\n7,a",
             "--derive-ids --column =n",
-            0,
+            Exit::Done,
             "1 object",
         ),
-        ("a.tsv", "id\ttitle\n@\t\\N", "", 0, "stored as they stand"),
+        (
+            "a.tsv",
+            "id\ttitle\n@\t\\N",
+            "",
+            Exit::Done,
+            "stored as they stand",
+        ),
         (
             "a.csv",
             "id,title\n1,a\n,b",
             "--derive-ids",
-            0,
+            Exit::Done,
             "empty in 1 object, first in line 3",
         ),
-        ("a.csv", "id,title\n@,a", "--property titel", 10, "`title`"),
-        ("a.csv", "id,tenant\n@,a", "", 14, "--schema-patch <FILE>"),
+        (
+            "a.csv",
+            "id,title\n@,a",
+            "--property titel",
+            Exit::NotFound,
+            "`title`",
+        ),
+        (
+            "a.csv",
+            "id,tenant\n@,a",
+            "",
+            Exit::Incompatible,
+            "--schema-patch <FILE>",
+        ),
         (
             "a.csv",
             "id,Air Date\n@,a",
             "",
-            14,
+            Exit::Incompatible,
             "--column 'Air Date'= leaves it out",
         ),
     ] {
         let world = world(&[("title", "text"), ("n", "int")]);
         let ended = restore(&world, name, text.replace('@', ID), flags);
         ended.assert_has(words);
-        assert_eq!(ended.code, Some(code), "{text}: {ended:#?}");
+        assert_eq!(ended.code, Some(code.code()), "{text}: {ended:#?}");
     }
 
     let world = world(&[]);
@@ -1031,7 +1055,9 @@ fn what_is_left_out_or_made_up_is_named() {
         r#"{"class":"T","properties":[{"name":"title","dataType":"text"}]}"#,
     );
     let ended = restore(&world, "a.csv", format!("id,title\n{ID},a"), "");
-    ended.with(14).assert_has(r#"write "dataType": ["text"]"#);
+    ended
+        .exits(Exit::Incompatible)
+        .assert_has(r#"write "dataType": ["text"]"#);
 }
 
 #[test]
@@ -1046,16 +1072,18 @@ fn no_rows_of_a_folder_are_passed_over_in_silence() {
     std::fs::copy(world.at("t.json"), world.path().join("all/n=2/t.json")).unwrap();
     world
         .run("col restore ./all --schema t.json")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_has("a partitioned table");
-    let ended = world.run("col restore ./all/n=2 --schema t.json").with(0);
+    let ended = world
+        .run("col restore ./all/n=2 --schema t.json")
+        .succeeds();
     ended.assert_has("`n=2` in the path is not restored");
     assert_eq!(arrived(&world).len(), 2);
     write(&world, "all/n=2/part-3", table("c"));
     write(&world, "all/n=2/d.json", json!([{"id": ID}]).to_string());
     let ended = world
         .run("col restore ./all/n=2 --schema t.json --name U")
-        .with(3);
+        .exits(Exit::Incomplete);
     for words in ["not restored: the rows of", "`part-3`", "`d.json`"] {
         ended.assert_has(words);
     }
@@ -1078,7 +1106,7 @@ fn an_index_that_only_the_metadata_of_parquet_has_is_read() {
         writer.into_inner().unwrap()
     };
     let world = world(&[("title", "text"), ("n", "int")]);
-    restore(&world, "a.parquet", file("n"), "").with(0);
+    restore(&world, "a.parquet", file("n"), "").succeeds();
     assert_eq!(
         arrived(&world),
         [
@@ -1086,7 +1114,7 @@ fn an_index_that_only_the_metadata_of_parquet_has_is_read() {
             json!({"title": "b", "n": 1004})
         ]
     );
-    let ended = restore(&world, "b.parquet", file("sku"), "--name U").with(0);
+    let ended = restore(&world, "b.parquet", file("sku"), "--name U").succeeds();
     ended.assert_has("`sku` is left out, although it may hold keys, such as 1001");
 }
 
@@ -1100,7 +1128,7 @@ fn a_merge_says_what_a_table_with_fewer_columns_erases() {
         format!("id,title,n,vector\n{ID},a,1,[1 2]"),
         "",
     )
-    .with(0);
+    .succeeds();
     write(&world, "b.csv", format!("id,n\n{ID},2"));
     let merge = |words: &str| world.run(&format!("col restore {words} --name T --merge"));
     for flag in ["--dry-run", "--no-input", "--force"] {
@@ -1109,7 +1137,7 @@ fn a_merge_says_what_a_table_with_fewer_columns_erases() {
         ended.assert_has("lose their vectors");
     }
     for words in ["./a.csv --dry-run", "./b.csv --dry-run --on-conflict skip"] {
-        let ended = merge(words).with(0);
+        let ended = merge(words).succeeds();
         assert!(!ended.stderr.contains("the file lacks"), "{ended:#?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Output on a terminal.
 #![cfg(target_os = "linux")]
 
-use support::program::{Pty, World, start};
+use support::program::{Exit, Pty, World, start};
 
 /// Returns what the terminal shows, and the data on standard output.
 fn shown(world: &World, words: &str, variables: &[(&str, &str)]) -> (String, String) {
@@ -25,7 +25,7 @@ fn shown(world: &World, words: &str, variables: &[(&str, &str)]) -> (String, Str
 #[test]
 #[ignore = "thorough"]
 fn progress_on_a_terminal_is_a_bar_and_stdout_has_only_the_path() {
-    let world = World::with(2000);
+    let world = World::with_objects(2000);
     let words = "col backup Article -o out --batch-size 50 --rate 4000/s";
     let (shown, stdout) = shown(&world, words, &[]);
     assert!(
@@ -42,7 +42,7 @@ fn progress_on_a_terminal_is_a_bar_and_stdout_has_only_the_path() {
 
 #[test]
 fn only_terminals_get_colours_and_no_color_switches_them_off() {
-    let world = World::with(20);
+    let world = World::with_objects(20);
     // The archives have different folders, because two of the same second would have the same name.
     let words = "col backup Article -o";
     let is_coloured = |text: &str| text.contains("\u{1b}[1m") || text.contains("\u{1b}[3");
@@ -50,9 +50,11 @@ fn only_terminals_get_colours_and_no_color_switches_them_off() {
     assert!(!is_coloured(&plain), "{plain:?}");
     let (plain, _) = shown(&world, &format!("{words} two --color never"), &[]);
     assert!(!is_coloured(&plain), "{plain:?}");
-    let piped = world.run("col show Nothing").with(10);
+    let piped = world.run("col show Nothing").exits(Exit::NotFound);
     assert!(!piped.stderr.contains('\u{1b}'), "{piped:#?}");
-    let forced = world.run("col show Nothing --color always").with(10);
+    let forced = world
+        .run("col show Nothing --color always")
+        .exits(Exit::NotFound);
     assert!(forced.stderr.contains('\u{1b}'), "{forced:#?}");
     let mut command = world.command("col show Nothing --color always");
     command.env("NO_COLOR", "1");
@@ -64,9 +66,9 @@ fn only_terminals_get_colours_and_no_color_switches_them_off() {
 
 #[test]
 fn a_drilled_archive_fits_into_80_columns() {
-    let world = World::with(3);
-    world.run("col backup Article --verify").with(0);
-    world.run("backups drill --same-cluster").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup Article --verify").succeeds();
+    world.run("backups drill --same-cluster").succeeds();
     let pty = Pty::open();
     let mut shell = world.command_of("/bin/sh");
     shell

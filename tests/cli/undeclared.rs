@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Object, Settings, sample_definition};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 /// `Article` has 40 objects and a nested property, so it is read over REST.
 fn world() -> World {
@@ -52,17 +52,17 @@ fn time_stamps_that_the_server_has_stored_are_no_properties() {
     let clean = properties(&world, "Article");
     let stamps = json!({"_creationTimeUnix": 1, "_lastUpdateTimeUnix": 2});
     add_members(&world, 3, &stamps);
-    let saved = world.run("col backup Article -o out --verify").with(0);
+    let saved = world.run("col backup Article -o out --verify").succeeds();
     assert!(!saved.stderr.contains("warning"), "{saved:#?}");
     let archive = saved.path().display().to_string();
     world
         .run(&format!("col restore {archive} --name Restored --verify"))
-        .with(0);
-    world.run("col copy Article Copied --verify").with(0);
+        .succeeds();
+    world.run("col copy Article Copied --verify").succeeds();
     for copy in ["Restored", "Copied"] {
         assert_eq!(properties(&world, copy), clean);
         assert_same_schema(&world, copy);
-        world.run(&format!("col diff Article {copy}")).with(0);
+        world.run(&format!("col diff Article {copy}")).succeeds();
     }
 }
 
@@ -71,17 +71,19 @@ fn time_stamps_in_a_stored_archive_are_no_properties_and_keep_their_checksums() 
     let world = world();
     let clean = properties(&world, "Article");
     let saved = world.run("col backup Article -o out --format json");
-    let path = world.path().join(saved.with(0).path());
+    let path = world.path().join(saved.succeeds().path());
     let text = std::fs::read_to_string(&path).unwrap();
     let stamped = text.replace(r#""body":"#, r#""_creationTimeUnix":1,"body":"#);
     assert_ne!(stamped, text);
     std::fs::write(&path, stamped).unwrap();
     let archive = path.display();
-    world.run(&format!("col verify {archive} --reseal")).with(0);
-    world.run(&format!("col verify {archive}")).with(0);
+    world
+        .run(&format!("col verify {archive} --reseal"))
+        .succeeds();
+    world.run(&format!("col verify {archive}")).succeeds();
     world
         .run(&format!("col restore {archive} --name Copy --verify"))
-        .with(0);
+        .succeeds();
     assert_eq!(properties(&world, "Copy"), clean);
     assert_same_schema(&world, "Copy");
 }
@@ -95,10 +97,10 @@ fn a_declared_property_with_the_name_of_a_time_stamp_is_data() {
     world.store().create(&definition).unwrap();
     world.store().fill("Article", 5, 4, 1);
     add_members(&world, 5, &json!({"_creationTimeUnix": 7}));
-    world.run("col backup Article -o out").with(0);
+    world.run("col backup Article -o out").succeeds();
     world
         .run("col restore latest --from out --name Copy")
-        .with(0);
+        .succeeds();
     assert_eq!(properties(&world, "Copy"), properties(&world, "Article"));
 }
 
@@ -113,12 +115,12 @@ fn other_undeclared_members_are_announced_and_then_left_out() {
         let saved = world.run(&format!(
             "col backup Article -o out --verify --format {format}"
         ));
-        let saved = saved.with(0);
+        let saved = saved.succeeds();
         for words in ["does not declare", "`ghost`", "`meta.lost`"] {
             assert!(saved.stderr.contains(words), "{saved:#?}");
         }
         let restore = format!("col restore latest --from out --name Copy --verify {reshape}");
-        let restored = world.run(&restore).with(3);
+        let restored = world.run(&restore).exits(Exit::Incomplete);
         for words in [
             "`ghost` is not in the schema: left out of 2 objects",
             "`meta.lost` is not in the schema: left out of 3 objects",
@@ -134,13 +136,13 @@ fn other_undeclared_members_are_announced_and_then_left_out() {
 fn a_backup_announces_vectors_that_a_restore_rejects() {
     let world = world();
     change(&world, 1, |it| it.vector = Some([1.0, 2.0].into()));
-    let saved = world.run("col backup Article -o out").with(0);
+    let saved = world.run("col backup Article -o out").succeeds();
     assert!(
         saved.stderr.contains("differ in the dimensions"),
         "{saved:#?}"
     );
     world
         .run("col restore latest --from out --name Copy")
-        .with(3);
+        .exits(Exit::Incomplete);
     assert_eq!(world.store().count("Copy"), 39);
 }

@@ -1,6 +1,6 @@
 //! Variables that protect or report hold for every command that has their flag.
 
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 fn run_with(world: &World, words: &str, name: &str, value: &str) -> Ended {
     let mut command = world.command(words);
@@ -11,11 +11,11 @@ fn run_with(world: &World, words: &str, name: &str, value: &str) -> Ended {
 #[test]
 #[ignore = "thorough"]
 fn a_rekey_keeps_to_the_dry_run_and_the_cluster_label() {
-    let world = World::with(3);
-    let [old, new] = ["old", "new"].map(|it| world.run(&format!("key new {it}")).with(0).stdout);
+    let world = World::with_objects(3);
+    let [old, new] = ["old", "new"].map(|it| world.run(&format!("key new {it}")).succeeds().stdout);
     let archives = ["staging", "production"].map(|label| {
         let words = format!("col backup Article --cluster-label {label} --encrypt-to {old}");
-        world.run(words.trim()).with(0).path()
+        world.run(words.trim()).succeeds().path()
     });
     let opened = || {
         archives.each_ref().map(|path| {
@@ -24,36 +24,39 @@ fn a_rekey_keeps_to_the_dry_run_and_the_cluster_label() {
         })
     };
     let rekey = format!("backups rekey --decrypt-with old --encrypt-to {new}");
-    run_with(&world, rekey.trim(), "DRY_RUN", "1").with(0);
+    run_with(&world, rekey.trim(), "DRY_RUN", "1").succeeds();
     assert_eq!(opened(), [false, false]);
-    run_with(&world, rekey.trim(), "CLUSTER_LABEL", "staging").with(0);
+    run_with(&world, rekey.trim(), "CLUSTER_LABEL", "staging").succeeds();
     assert_eq!(opened(), [true, false]);
 }
 
 #[test]
 fn a_failing_finish_or_drill_runs_the_hook() {
     for words in ["jobs finish --run-id a --checkpoint jobs", "backups drill"] {
-        let world = World::with(0);
-        run_with(&world, words, "ON_FAILURE", "/bin/sh -c :>failed").with(10);
+        let world = World::with_objects(0);
+        run_with(&world, words, "ON_FAILURE", "/bin/sh -c :>failed").exits(Exit::NotFound);
         assert!(world.path().join("failed").exists(), "{words}");
     }
 }
 
 #[test]
 fn a_drill_keeps_to_the_dry_run() {
-    let world = World::with(3);
-    world.run("col backup Article").with(0);
-    run_with(&world, "backups drill --same-cluster", "DRY_RUN", "1").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup Article").succeeds();
+    run_with(&world, "backups drill --same-cluster", "DRY_RUN", "1").succeeds();
     assert_eq!(world.writes(), [""; 0]);
 }
 
 #[test]
 fn the_cluster_label_narrows_the_choice_of_a_restore_and_allows_a_named_archive() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let backup = world.run("col backup Article --cluster-label production");
-    let named = backup.with(0).path().display().to_string();
-    for (archive, code) in [("--from backups --latest Article", 10), (&named, 0)] {
+    let named = backup.succeeds().path().display().to_string();
+    for (archive, code) in [
+        ("--from backups --latest Article", Exit::NotFound),
+        (&named, Exit::Done),
+    ] {
         let words = format!("col restore {archive} --name New");
-        run_with(&world, &words, "CLUSTER_LABEL", "staging").with(code);
+        run_with(&world, &words, "CLUSTER_LABEL", "staging").exits(code);
     }
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 const RESTORE: &str = "col restore latest --from out";
 
@@ -50,16 +50,19 @@ fn the_repair_of_replicas_is_kept_and_compared_and_stops_no_merge() {
     create(&world, "Article", &replication(true));
     // The limit shortens the wait for a round of the server's repairs.
     let run = |words: &str| world.run(&format!("{words} --retry-for 200ms"));
-    run("col backup Article -o out").with(0);
-    run(&format!("{RESTORE} --name Restored")).with(0);
-    run("col copy Article Copied").with(0);
+    run("col backup Article -o out").succeeds();
+    run(&format!("{RESTORE} --name Restored")).succeeds();
+    run("col copy Article Copied").succeeds();
     for name in ["Restored", "Copied"] {
         let made = world.store().definition(name).unwrap();
         assert_eq!(made["replicationConfig"]["asyncEnabled"], true, "{name}");
     }
     create(&world, "Lost", &replication(false));
-    assert_said(&run("col diff Article Lost").with(13), "asyncEnabled");
-    run("col copy Article Lost --merge --force").with(0);
+    assert_said(
+        &run("col diff Article Lost").exits(Exit::Difference),
+        "asyncEnabled",
+    );
+    run("col copy Article Lost --merge --force").succeeds();
 }
 
 #[test]
@@ -70,10 +73,10 @@ fn a_module_is_found_under_its_earlier_name() {
     });
     world
         .run("col create --name Article --vectorizer text2vec-palm")
-        .with(0);
+        .succeeds();
     world
         .run("col copy Article Copy --revectorize --force")
-        .with(0);
+        .succeeds();
     assert_eq!(
         world.store().definition("Copy").unwrap()["vectorizer"],
         "text2vec-palm"
@@ -82,15 +85,15 @@ fn a_module_is_found_under_its_earlier_name() {
 
 #[test]
 fn a_version_without_aliases_needs_no_permission_for_them() {
-    for (version, code) in [("1.31.22", 0), ("1.32.27", 3)] {
+    for (version, code) in [("1.31.22", Exit::Done), ("1.32.27", Exit::Incomplete)] {
         let world = World::new(Settings {
             hides_aliases: true,
             ..of_version(version)
         });
         create(&world, "Article", &json!({}));
-        world.run("col backup Article -o out").with(code);
+        world.run("col backup Article -o out").exits(code);
         let init = world.run("config init -o vault");
-        assert_eq!(init.code == Some(0), code == 0, "{init:#?}");
+        assert_eq!(init.code == Some(0), code == Exit::Done, "{init:#?}");
     }
 }
 
@@ -100,8 +103,8 @@ fn the_profile_of_init_saves_roles_only_where_the_backup_can() {
         let world = World::new(of_version(version));
         world.store().enable_roles();
         create(&world, "Article", &json!({}));
-        world.run("config init -o vault").with(0);
-        let saved = world.run("col backup").with(0);
+        world.run("config init -o vault").succeeds();
+        let saved = world.run("col backup").succeeds();
         assert_eq!(
             saved.stderr.contains("the backup includes"),
             saves_roles,
@@ -115,13 +118,15 @@ fn a_name_that_the_server_now_reserves_is_refused_beforehand_with_its_patch() {
     let world = World::new(of_version("1.36.15"));
     create(&world, "Article", &json!({}));
     // The sandbox cannot create such a property either.
-    let saved = world.run("col backup Article -o out --format json").with(0);
+    let saved = world
+        .run("col backup Article -o out --format json")
+        .succeeds();
     let archive = world.path().join(saved.path());
     let text = std::fs::read_to_string(&archive).unwrap();
     std::fs::write(&archive, text.replace(r#""score""#, r#""max_temp""#)).unwrap();
     world
         .run(&format!("col verify {} --reseal", archive.display()))
-        .with(0);
+        .succeeds();
     let patch = r#"{"properties":{"max_temp":{"name":"max_temp_value"}}}"#;
     let status = world.run("status --from out");
     assert_ne!(status.code, Some(0));
@@ -129,13 +134,13 @@ fn a_name_that_the_server_now_reserves_is_refused_beforehand_with_its_patch() {
     assert_said(
         &world
             .run(&format!("{RESTORE} --name Copy --dry-run"))
-            .with(14),
+            .exits(Exit::Incompatible),
         patch,
     );
     std::fs::write(world.at("patch.json"), patch).unwrap();
     world
         .run(&format!("{RESTORE} --name Copy --schema-patch patch.json"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -145,18 +150,18 @@ fn the_hint_for_a_forbidden_type_of_index_has_a_patch_that_works() {
     for definition in [sample_definition("Article"), named] {
         let laptop = World::new(Settings::default());
         laptop.store().create(&definition).unwrap();
-        laptop.run("col backup Article -o out").with(0);
+        laptop.run("col backup Article -o out").succeeds();
         let cloud = World::new(Settings {
             allowed_vector_index_types: vec!["hfresh".to_owned()],
             ..Settings::default()
         });
         let restore = format!("col restore latest --from {}", laptop.at("out"));
-        let refused = cloud.run(&restore).with(7);
+        let refused = cloud.run(&restore).exits(Exit::TargetRefused);
         let (_, patch) = refused.stderr.split_once("a file that holds ").unwrap();
         std::fs::write(cloud.at("patch.json"), patch.lines().next().unwrap()).unwrap();
         cloud
             .run(&format!("{restore} --schema-patch patch.json"))
-            .with(0);
+            .succeeds();
     }
 }
 
@@ -167,7 +172,7 @@ fn an_empty_collection_is_counted_without_graphql_and_without_a_warning() {
         ..Settings::default()
     });
     world.store().create(&sample_definition("Article")).unwrap();
-    let saved = world.run("col backup Article -o out").with(0);
+    let saved = world.run("col backup Article -o out").succeeds();
     assert!(!saved.stderr.contains("warning"), "{saved:#?}");
 }
 
@@ -183,17 +188,19 @@ fn a_merge_notes_other_replication_and_tuning_and_refuses_another_distance() {
         &json!({"vectorIndexConfig": {"distance": "dot"}}),
     );
     let before = world.store().definition("Tuned");
-    world.run("col backup Article -o out").with(0);
+    world.run("col backup Article -o out").succeeds();
     for words in [
         "col copy Article Tuned --merge",
         "col restore latest --from out --name Tuned --merge --replication-factor 2",
         "col restore latest --from out --name Tuned --replace",
     ] {
-        let merged = world.run(&format!("{words} --verify --force")).with(0);
+        let merged = world.run(&format!("{words} --verify --force")).succeeds();
         assert_said(&merged, "keeps its settings");
         assert_eq!(world.store().definition("Tuned"), before);
     }
-    world.run("col copy Article Other --merge --force").with(14);
+    world
+        .run("col copy Article Other --merge --force")
+        .exits(Exit::Incompatible);
 }
 
 #[test]
@@ -208,7 +215,7 @@ fn a_refusal_of_a_loading_node_is_retried_although_another_node_is_ready() {
             "has not loaded",
         ),
     ] {
-        let world = World::with(20).over_rest();
+        let world = World::with_objects(20).over_rest();
         let refusal = json!({"errors": [{"message": said}]});
         answer(
             &world,
@@ -222,6 +229,6 @@ fn a_refusal_of_a_loading_node_is_retried_although_another_node_is_ready() {
             When::Always,
             statistics,
         );
-        assert_said(&world.run("col backup Article -o out").with(0), words);
+        assert_said(&world.run("col backup Article -o out").succeeds(), words);
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use uuid::Uuid;
 
 const APPEND: (&str, &str) = ("POST", "/v1/batch/references");
@@ -206,7 +206,7 @@ fn with_null_states() -> Value {
 
 fn check_null_filter(way: Way) {
     let scene = Scene::new(way, &with_null_states(), &[1, 2]);
-    assert!(!scene.run().with(0).has(OUTDATED));
+    assert!(!scene.run().succeeds().has(OUTDATED));
     scene.assert_lists(&[1, 2]);
     scene.assert_null_filter_is_right();
 }
@@ -221,7 +221,7 @@ fn a_long_list_is_replaced_and_a_short_one_appended() {
     for (length, appends) in [(100, 1), (101, 0)] {
         let targets = vec![1; length];
         let scene = Scene::new(Way::Merge, &json!({}), &targets);
-        scene.run().with(0);
+        scene.run().succeeds();
         scene.assert_lists(&targets);
         assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), appends);
     }
@@ -230,7 +230,7 @@ fn a_long_list_is_replaced_and_a_short_one_appended() {
 #[test]
 fn an_object_with_a_missing_target_is_indexed_again_and_counted() {
     let scene = Scene::new(Way::Restore, &with_null_states(), &[1, MISSING]);
-    let ended = scene.run().with(0);
+    let ended = scene.run().succeeds();
     ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
     scene.assert_lists(&[1, MISSING]);
     scene.assert_null_filter_is_right();
@@ -247,7 +247,7 @@ fn every_way_indexes_an_object_with_a_missing_target_again_also_in_a_tenant() {
 
     for (way, schema, expected) in other_ways.into_iter().chain(tenant_ways) {
         let scene = Scene::new(way, schema, &[1, MISSING]);
-        let ended = scene.run().with(0);
+        let ended = scene.run().succeeds();
         ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
         scene.assert_lists(expected);
         scene.assert_null_filter_is_right();
@@ -257,7 +257,7 @@ fn every_way_indexes_an_object_with_a_missing_target_again_also_in_a_tenant() {
 #[test]
 fn a_missing_target_gets_no_warning_with_default_indexes() {
     let scene = Scene::new(Way::Restore, &json!({}), &[1, MISSING]);
-    assert!(!scene.run().with(0).has(OUTDATED));
+    assert!(!scene.run().succeeds().has(OUTDATED));
     assert_eq!(scene.world.sandbox.count("PATCH", "/v1/objects/"), 0);
 }
 
@@ -268,7 +268,7 @@ fn check_answers_and_lost_appends(way: Way) {
     for is_killed in [false, true] {
         let scene = Scene::new(way, &json!({}), &[1, 2, 3]);
         scene.lose_first_append(is_killed);
-        scene.run().with(0);
+        scene.run().succeeds();
         scene.assert_lists(&[1, 2, 3]);
     }
 }
@@ -316,7 +316,7 @@ fn a_list_with_a_missing_target_is_not_sent_again_while_the_server_appends_it() 
     for (way, is_killed) in [(Way::Restore, false), (Way::Merge, true)] {
         let scene = Scene::new(way, &with_null_states(), &targets);
         scene.lose_first_append(is_killed);
-        let ended = scene.run().with(0);
+        let ended = scene.run().succeeds();
         let at_least = if is_killed { "at least " } else { "" };
         ended.assert_has_words(&format!("warning: {at_least}4 objects {OUTDATED}"));
         scene.assert_lists(&targets);
@@ -336,7 +336,7 @@ fn a_resumed_overwrite_waits_for_its_list_with_a_missing_target() {
     support::post(world.sandbox.addr(), "/v1/batch/objects", &body.to_string());
 
     scene.lose_first_append(true);
-    scene.run().with(0);
+    scene.run().succeeds();
     scene.assert_lists(&targets);
 }
 
@@ -345,7 +345,7 @@ fn an_append_that_has_never_arrived_is_awaited_once_and_not_repeated() {
     let listings = [Fault::ResetAfter, Fault::ResetBefore].map(|fault| {
         let scene = Scene::new(Way::Restore, &json!({}), &[1, 2]);
         scene.cut_first_append(fault);
-        scene.run().with(0);
+        scene.run().succeeds();
         scene.assert_lists(&[1, 2]);
         assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 1);
         scene.world.sandbox.count(LISTING.0, LISTING.1)
@@ -366,7 +366,7 @@ fn a_signal_ends_the_wait_for_a_list_that_keeps_changing() {
         assert!(!running.ends_within(Duration::from_millis(5)));
     }
     running.signal(Signal::TERM);
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     assert_eq!(world.sandbox.count("PUT", "/v1/objects/"), 0);
     assert!(listings.load(Ordering::Relaxed) < 10);
 }
@@ -386,7 +386,7 @@ fn an_attempt_that_is_stopped_in_its_first_pause_still_writes_its_batch() {
     let running = world.start_held(&scene.command, 1, (LISTING.0, &lists));
     running.signal(Signal::TERM);
     world.sandbox.faults().clear();
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     scene.assert_lists(&[1, 2]);
 }
 
@@ -394,21 +394,21 @@ fn an_attempt_that_is_stopped_in_its_first_pause_still_writes_its_batch() {
 fn removing_a_list_with_a_missing_target_keeps_the_vector() {
     let schema = json!({"vectorizer": "text2vec-ollama", "multiTenancyConfig": {"enabled": true}});
     let scene = Scene::new(Way::Restore, &schema, &[1, MISSING]);
-    scene.run().with(0);
+    scene.run().succeeds();
     scene.assert_lists(&[1]);
 }
 
 #[test]
 fn a_later_sync_appends_no_list_whose_target_it_writes_afterwards() {
     let scene = Scene::new(Way::Sync, &with_null_states(), &[1, 2]);
-    scene.run().with(0);
+    scene.run().succeeds();
     scene.write_to_source(20, &[21]);
     scene.write_to_source(21, &[20]);
 
     let ended = scene
         .world
         .run(&format!("{} --batch-size 1", scene.command));
-    assert!(!ended.with(0).has(OUTDATED));
+    assert!(!ended.succeeds().has(OUTDATED));
     assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 0);
     scene.assert_null_filter_is_right();
 }
@@ -423,10 +423,10 @@ fn a_later_sync_still_writes_a_list_whose_target_stays_missing() {
         (with_tenants, &[1]),
     ] {
         let scene = Scene::new(Way::Sync, &schema, &[1, 2]);
-        scene.run().with(0);
+        scene.run().succeeds();
         (LAST_PLAIN + 1..=LAST).for_each(|id| scene.write_to_source(id, &[1, MISSING]));
 
-        let ended = scene.run().with(0);
+        let ended = scene.run().succeeds();
         ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
         scene.assert_lists(expected);
     }
@@ -436,7 +436,7 @@ fn a_later_sync_still_writes_a_list_whose_target_stays_missing() {
 #[ignore = "thorough"]
 fn a_resumed_later_sync_waits_for_its_list_whose_target_was_missing() {
     let scene = Scene::new(Way::Sync, &json!({}), &[1, 2]);
-    scene.run().with(0);
+    scene.run().succeeds();
     let targets = [1, 2, 3, MISSING].repeat(6);
     (LAST_PLAIN + 1..=LAST).for_each(|id| scene.write_to_source(id, &targets));
 
@@ -445,6 +445,6 @@ fn a_resumed_later_sync_waits_for_its_list_whose_target_was_missing() {
     scene
         .world
         .run(&format!("{} --resume", scene.command))
-        .with(0);
+        .succeeds();
     scene.assert_lists(&targets);
 }

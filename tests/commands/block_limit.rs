@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::Activity::{Cold, Hot};
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::sleeping_tenants::{
     BLOCK, COPY, MOVE, NODES, SWITCH, assert_migrates, at, copy, with_inactive,
@@ -72,7 +72,7 @@ fn the_error_names_the_time_that_is_held_back() {
         .sandbox
         .faults()
         .add(Rule::new(BLOCK.0, BLOCK.1, When::Nth(1..=1), slow));
-    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).with(5);
+    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).exits(Exit::Exhausted);
     ended.assert_says("are held back for allowing writes again");
     assert_gave_up(&world);
 }
@@ -93,7 +93,7 @@ fn a_tenant_that_falls_asleep_during_the_drain_gets_no_request() {
     });
     let before = world.sandbox.count(BLOCK.0, BLOCK.1);
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs cancel {job}")).with(0);
+    world.run(&format!("jobs cancel {job}")).succeeds();
     assert_eq!(world.sandbox.count(BLOCK.0, BLOCK.1), before);
     assert_eq!(world.store().read_only_shards("Article"), [""; 0]);
 }
@@ -101,15 +101,18 @@ fn a_tenant_that_falls_asleep_during_the_drain_gets_no_request() {
 #[test]
 #[ignore = "thorough"]
 fn a_shard_that_a_node_leaves_out_proves_no_block() {
-    for (when, code) in [(When::Nth(1..=7), 0), (When::Always, 5)] {
+    for (when, code) in [
+        (When::Nth(1..=7), Exit::Done),
+        (When::Always, Exit::Exhausted),
+    ] {
         let world = with_inactive(1);
         let faults = world.sandbox.faults().clone();
         at(&world, BLOCK, move |_| _ = faults.add(node_times_out(when)));
-        if code == 0 {
+        if code == Exit::Done {
             assert_migrates(&world, MOVE);
         } else {
             let flags = format!("{MOVE} --block-writes-at-most 1s --retry-for 500ms");
-            copy(&world, &flags).with(code);
+            copy(&world, &flags).exits(code);
             assert_gave_up(&world);
         }
     }
@@ -121,7 +124,7 @@ fn a_shard_that_a_node_leaves_out_is_unblocked_and_its_obligation_kept() {
     let world = with_inactive(1);
     world.run_killed(&format!("{COPY} {MOVE}"), 1, BLOCK, Moment::After);
     world.sandbox.faults().add(node_times_out(When::Always));
-    let ended = copy(&world, &format!("{MOVE} --retry-for 500ms")).with(5);
+    let ended = copy(&world, &format!("{MOVE} --retry-for 500ms")).exits(Exit::Exhausted);
     ended.assert_says("not every node shows");
     assert_gave_up(&world);
 
@@ -130,7 +133,7 @@ fn a_shard_that_a_node_leaves_out_is_unblocked_and_its_obligation_kept() {
     let body = json!({"status": "READONLY"}).to_string();
     support::send(world.sandbox.addr(), BLOCK.0, BLOCK.1, &body);
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs cancel {job}")).with(0);
+    world.run(&format!("jobs cancel {job}")).succeeds();
     assert_gave_up(&world);
 }
 
@@ -142,7 +145,7 @@ fn the_limit_also_ends_a_check_that_follows_the_last_pass() {
     // The first list proves the block, and the second follows the pass.
     let stall = Rule::new(NODES.0, NODES.1, When::Nth(2..=2), Fault::Stall(None));
     at(&world, BLOCK, move |_| _ = faults.add(stall));
-    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 2s")).with(5);
+    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 2s")).exits(Exit::Exhausted);
     ended.assert_says("--block-writes-at-most does not allow that");
     assert_gave_up(&world);
     assert_migrates(&world, MOVE);
@@ -161,7 +164,7 @@ fn a_migration_that_cannot_follow_the_tenants_gives_up_and_says_why() {
             store.set_activity("Article", "x", Hot);
         }
     });
-    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).with(5);
+    let ended = copy(&world, &format!("{MOVE} --block-writes-at-most 4s")).exits(Exit::Exhausted);
     ended.assert_says("because tenants were activated or deactivated");
     assert_gave_up(&world);
 }

@@ -58,7 +58,7 @@ impl Scene {
         let mut shell = self.world.command_of("/bin/sh");
         shell.args(["-c", r#""$0" "$@" && grep syscr /proc/$$/io && true"#]);
         shell.arg(program.get_program()).args(program.get_args());
-        let ended = start(shell).wait().with(0);
+        let ended = start(shell).wait().succeeds();
         ended
             .stdout
             .trim_start_matches("syscr:")
@@ -155,7 +155,7 @@ fn a_sorted_merge_after_an_unsorted_one() {
 #[ignore = "thorough"]
 fn a_verified_import() {
     assert_linear(false, |scene| {
-        scene.world.run("col rm Doc --force").with(0);
+        scene.world.run("col rm Doc --force").succeeds();
         scene.restore(
             &scene.ids,
             &format!("--schema schema.json --verify --batch-size {BATCH}"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Fault, Object, Rule, Settings, Store, When};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use uuid::Uuid;
 
 const WRITE: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -43,7 +43,7 @@ fn scene(has_references: bool) -> World {
     }
     (1..=6).for_each(|id| write(&world, "Doc", id, &values));
     write(&world, "Copy", KEPT, &json!({"title": "kept"}));
-    world.run("col backup Doc -o out --workers 1").with(0);
+    world.run("col backup Doc -o out --workers 1").succeeds();
     world
 }
 
@@ -116,13 +116,13 @@ fn change_right_after_write(world: &World, later: i64) {
 #[ignore = "thorough"]
 fn an_upsert_one_millisecond_after_the_write_of_the_job_is_kept() {
     for command in [RESTORE, COPY] {
-        for (later, code) in [(0, 13), (1, 0)] {
+        for (later, code) in [(0, Exit::Difference), (1, Exit::Done)] {
             let world = scene(false);
             change_right_after_write(&world, later);
             let flags = FLAGS.replace("size 3", "size 6");
             world
                 .run(&format!("{command} {flags} --on-conflict skip --verify"))
-                .with(code);
+                .exits(code);
         }
     }
 }
@@ -147,7 +147,7 @@ fn a_node_whose_clock_is_ahead_of_the_replies_hides_no_wrong_object() {
     let flags = FLAGS.replace("size 3", "size 6");
     world
         .run(&format!("{RESTORE} {flags} --on-conflict skip --verify"))
-        .with(13);
+        .exits(Exit::Difference);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_repeated_id_does_not_turn_a_wrongly_stored_object_into_a_kept_one() {
     std::fs::write(world.at("twice.jsonl"), lines).unwrap();
     change_right_after_write(&world, 0);
     let merge = format!("col restore twice.jsonl --name Copy {FLAGS} --on-conflict skip --verify");
-    world.run(&merge).with(13);
+    world.run(&merge).exits(Exit::Difference);
 }
 
 #[test]
@@ -172,10 +172,10 @@ fn a_lost_reply_does_not_turn_a_wrongly_stored_object_into_a_kept_one() {
     world.sandbox.faults().add(lost);
     change_right_after_write(&world, 0);
     let merge = format!("{RESTORE} {FLAGS} --verify --on-conflict");
-    let ended = world.run(&format!("{merge} skip")).with(13);
+    let ended = world.run(&format!("{merge} skip")).exits(Exit::Difference);
     ended.assert_has_words("with --ids, --merge and --on-conflict overwrite");
     let repair = format!("{merge} overwrite --ids {}", Uuid::from_u128(ADDED));
-    world.run(&repair).with(0);
+    world.run(&repair).succeeds();
     for (id, title) in [(ADDED, "source"), (KEPT, "kept")] {
         assert!(
             stored(world.store(), id)
@@ -213,14 +213,18 @@ fn a_kill_does_not_turn_the_indexing_of_a_wrong_object_into_the_write_of_an_appl
     assert_eq!(killed.signal, Some(9), "{killed:#?}");
     let wrong = stored(world.store(), ADDED).unwrap();
     assert!(wrong.updated > wrong.created && wrong.properties.contains("other"));
-    world.run(&merge).with(13);
+    world.run(&merge).exits(Exit::Difference);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_resumed_copy_does_not_pass_off_its_outdated_write_as_kept() {
     for has_records in [true, false] {
-        for (changed, id, code) in [("Doc", ADDED, 3), ("Doc", KEPT, 0), ("Copy", ADDED, 0)] {
+        for (changed, id, code) in [
+            ("Doc", ADDED, Exit::Incomplete),
+            ("Doc", KEPT, Exit::Done),
+            ("Copy", ADDED, Exit::Done),
+        ] {
             let world = scene(false);
             let merge = format!("{COPY} {FLAGS} --on-conflict skip --resume");
             let killed = world.run_killed(&merge, 1, WRITE, Moment::After);
@@ -234,10 +238,10 @@ fn a_resumed_copy_does_not_pass_off_its_outdated_write_as_kept() {
                     .join(world.unfinished().unwrap());
                 std::fs::remove_dir_all(job.join("versions")).unwrap();
             }
-            let ended = world.run(&merge).with(code);
+            let ended = world.run(&merge).exits(code);
             assert_eq!(
                 ended.has("not up to date in the target: 1 object"),
-                code == 3
+                code == Exit::Incomplete
             );
         }
     }

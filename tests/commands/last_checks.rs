@@ -8,7 +8,7 @@ use elysiactl::sandbox::{
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 type Request = (&'static str, &'static str);
@@ -25,7 +25,7 @@ const RESTORE: &str = "col restore --from out --latest Article --name Copy --for
 
 /// `Article` with 30 objects behind the alias `Live`.
 fn plain() -> World {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     world.store().add_alias("Live", "Article");
     world.store().advance_clock(Duration::from_hours(1));
     world
@@ -50,14 +50,14 @@ fn with_tenants() -> World {
 
 fn backed_up(world: World) -> World {
     let backup = "col backup Article -o out --activate-tenants";
-    world.run(backup).with(0);
+    world.run(backup).succeeds();
     world
 }
 
 /// The number of requests of this kind that an undisturbed job makes.
 fn count_requests(world: World, words: &str, (method, path): Request) -> u64 {
     let before = world.sandbox.count(method, path);
-    world.run(words).with(0);
+    world.run(words).succeeds();
     (world.sandbox.count(method, path) - before) as u64
 }
 
@@ -120,16 +120,16 @@ fn the_objects_that_a_merge_keeps_hide_no_change_in_the_source() {
     };
     // The merge adds the first ten objects, and keeps the next three.
     for (hours, policy, changed, code) in [
-        (0, "skip", None, 0),
-        (1, "newer", None, 0),
-        (0, "newer", Some(0), 3),
-        (1, "skip", Some(0), 3),
-        (0, "skip", Some(10), 0),
-        (0, "newer", Some(10), 3),
+        (0, "skip", None, Exit::Done),
+        (1, "newer", None, Exit::Done),
+        (0, "newer", Some(0), Exit::Incomplete),
+        (1, "skip", Some(0), Exit::Incomplete),
+        (0, "skip", Some(10), Exit::Done),
+        (0, "newer", Some(10), Exit::Incomplete),
     ] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         let ids = Vec::from_iter(world.store().dump("Article").iter().map(|it| it.id));
-        world.run("col copy Article Copy").with(0);
+        world.run("col copy Article Copy").succeeds();
         delete_objects(&world, "Copy", "");
         ids[10..13]
             .iter()
@@ -141,11 +141,11 @@ fn the_objects_that_a_merge_keeps_hide_no_change_in_the_source() {
             retitle(&world, "Article", ids[at]);
         }
         world.sandbox.faults().clear();
-        let ended = running.wait().with(code);
+        let ended = running.wait().exits(code);
         ended.assert_says("3 kept");
         assert_eq!(
             ended.has("not up to date in the target: 1 object"),
-            code == 3
+            code == Exit::Incomplete
         );
     }
 }
@@ -154,7 +154,7 @@ fn the_objects_that_a_merge_keeps_hide_no_change_in_the_source() {
 fn a_resumed_copy_does_not_switch_to_a_target_that_lacks_writes() {
     let world = killed_at_last(plain, MOVE, SWITCH);
     write_more(world.store(), "Article");
-    let ended = world.run(MOVE).with(3);
+    let ended = world.run(MOVE).exits(Exit::Incomplete);
     ended.assert_says("25 objects added to the source");
     ended.assert_says("start again after each interruption\n");
     assert_eq!(live(&world), "Article");
@@ -182,7 +182,11 @@ fn a_copy_switches_only_if_nothing_was_written_since_any_of_its_late_requests() 
             let is_whole = world.store().count("Copy") == 55;
             let expected = if is_whole { "Copy" } else { "Article" };
             assert_eq!(live(&world), expected, "{flags} {number}: {ended:#?}");
-            ended.with(if is_whole { 0 } else { 3 });
+            ended.exits(if is_whole {
+                Exit::Done
+            } else {
+                Exit::Incomplete
+            });
         }
     }
 }
@@ -196,7 +200,7 @@ fn no_merge_is_advised_for_a_target_with_a_tenant_that_the_source_has_deleted() 
     world.store().remove_tenant("Article", "t07");
     world
         .run(&words)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("a merge deletes nothing");
     assert_eq!(live(&world), "Article");
 }
@@ -210,7 +214,7 @@ fn a_copy_that_is_resumed_in_its_verification_catches_up_again() {
     world.run_killed(&words, before_verification + 1, LIST_COPY, Moment::Before);
     delete_objects(&world, "Article", "");
     write_more(world.store(), "Article");
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     assert_eq!(live(&world), "Copy");
     world.assert_equal("Article", "Copy");
 }
@@ -233,18 +237,18 @@ fn a_copy_without_a_switch_keeps_what_applications_write_after_its_catch_up() {
         }
         let ended = world.run(&words);
         assert_eq!(world.store().count("Copy"), 55, "{ended:#?}");
-        ended.with(3);
+        ended.exits(Exit::Incomplete);
     }
 }
 
 #[test]
 fn a_merge_counts_the_objects_that_only_its_target_has() {
     let world = plain();
-    world.run("col copy Article Copy").with(0);
+    world.run("col copy Article Copy").succeeds();
     delete_objects(&world, "Article", "");
     let ended = world.run(&format!("{MOVE} --merge --force --verify"));
     ended
-        .with(0)
+        .succeeds()
         .assert_says("other objects that stay in the collection: 10");
 }
 
@@ -261,7 +265,11 @@ fn a_lasting_block_is_checked_and_renewed_at_the_end() {
                 write_more(&store, "Article");
             }
         });
-        let ended = world.run(words).with(if is_written { 3 } else { 0 });
+        let ended = world.run(words).exits(if is_written {
+            Exit::Incomplete
+        } else {
+            Exit::Done
+        });
         assert_eq!(
             ended.stderr.contains("has writes that were not copied"),
             is_written
@@ -280,7 +288,7 @@ fn an_object_that_was_overwritten_in_the_target_prevents_the_switch() {
     support::send(world.sandbox.addr(), "PATCH", &path, &patch);
     world
         .run(MOVE)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("overwritten by another program");
     assert_eq!(live(&world), "Article");
 }
@@ -292,7 +300,9 @@ fn an_inactive_tenant_that_the_target_loses_during_the_block_prevents_the_switch
     let store = world.store().clone();
     world.at_request(1, BLOCK, move || store.remove_tenant("Copy", "t07"));
     let ended = world.run(&format!("{MOVE} --activate-tenants --block-writes"));
-    ended.with(3).assert_says("deleted during the job: t07");
+    ended
+        .exits(Exit::Incomplete)
+        .assert_says("deleted during the job: t07");
     assert_eq!(live(&world), "Article");
 }
 
@@ -300,7 +310,7 @@ fn an_inactive_tenant_that_the_target_loses_during_the_block_prevents_the_switch
 #[ignore = "thorough"]
 fn a_new_tenant_of_the_source_makes_a_copy_incomplete_unless_it_is_empty() {
     let words = "col copy Article Copy --skip-inactive --resume";
-    for (objects, code) in [(0, 0), (1, 3)] {
+    for (objects, code) in [(0, Exit::Done), (1, Exit::Incomplete)] {
         let world = with_tenants();
         world.run_killed(words, 1, WRITE, Moment::Before);
         world.store().add_tenant("Article", "y", Activity::Hot);
@@ -308,9 +318,12 @@ fn a_new_tenant_of_the_source_makes_a_copy_incomplete_unless_it_is_empty() {
         for _ in 0..objects {
             support::send(world.sandbox.addr(), "POST", "/v1/objects", &object);
         }
-        let ended = world.run(words).with(code);
+        let ended = world.run(words).exits(code);
         ended.assert_says("1 tenant created in the source");
-        world.run(words).with(8).assert_says("lacks the tenant `y`");
+        world
+            .run(words)
+            .exits(Exit::Mismatch)
+            .assert_says("lacks the tenant `y`");
     }
 }
 
@@ -322,7 +335,7 @@ fn a_switch_that_has_failed_is_not_retried_on_the_same_comparison() {
     let cut = Rule::new(SWITCH.0, SWITCH.1, first, Fault::ResetBefore);
     world.sandbox.faults().add(cut);
     world.at_request(1, SWITCH, move || write_more(&store, "Article"));
-    world.run(MOVE).with(3);
+    world.run(MOVE).exits(Exit::Incomplete);
     assert_eq!(live(&world), "Article");
 }
 
@@ -339,7 +352,11 @@ fn a_resumed_copy_compares_the_inactive_tenants_before_it_switches_or_blocks() {
             }
             // `--block-writes` copies the change.
             let is_refused = is_changed && flags.is_empty();
-            let ended = world.run(&words).with(if is_refused { 3 } else { 0 });
+            let ended = world.run(&words).exits(if is_refused {
+                Exit::Incomplete
+            } else {
+                Exit::Done
+            });
             assert_eq!(live(&world) == "Article", is_refused, "{ended:#?}");
             assert_eq!(
                 world.store().dump("Article") != world.store().dump("Copy"),
@@ -367,7 +384,7 @@ fn a_resumed_copy_lists_its_source_again() {
         // A restart of the server allows writes.
         world.store().set_read_only("Article", false);
         write_more(world.store(), "Article");
-        let ended = world.run(&words).with(3);
+        let ended = world.run(&words).exits(Exit::Incomplete);
         ended.assert_says("25 objects added to the source");
         ended.assert_says("the comparison of the ids starts again");
     }
@@ -393,7 +410,7 @@ fn a_copy_whose_verification_has_seen_a_write_is_incomplete() {
     });
     world
         .run(words)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("25 objects added to the source");
 }
 
@@ -410,7 +427,7 @@ fn nothing_is_checked_again_in_a_target_that_applications_use() {
         let used = world.store().dump("Copy");
         world
             .run(&words)
-            .with(0)
+            .succeeds()
             .assert_says("is not checked again");
         assert!(live(&world) == "Copy" && world.store().dump("Copy") == used);
     }
@@ -427,7 +444,7 @@ fn the_pending_alias_of_a_half_switched_group_is_checked_again() {
             let words = format!("col {verb} {aliases}");
             world.store().fill("Author", 30, 4, 1);
             world.store().add_alias("Writer", "Author");
-            world.run("col backup --all -o out").with(0);
+            world.run("col backup --all -o out").succeeds();
             world.run_killed(&words, 2, SWITCH, Moment::Before);
             delete_objects(&world, "Article2", "");
             if is_changed {
@@ -459,7 +476,7 @@ fn an_alias_that_was_moved_by_hand_to_an_incomplete_target_lets_no_other_follow(
     world.at_request(1, list_last, move || store.add_alias("Live", "Article2"));
     let aliases = "--switch-alias Live=Article --switch-alias Writer=Author";
     let words = format!("col copy * --to : --name-suffix 2 {aliases}");
-    world.run(&words).with(3);
+    world.run(&words).exits(Exit::Incomplete);
     assert!(world.store().aliases().values().eq(["Article2", "Author"]));
 }
 
@@ -471,7 +488,7 @@ fn a_resumed_restore_does_not_switch_to_a_target_that_has_lost_objects() {
     delete_objects(&world, "Copy", "");
     world
         .run(&words)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("alias `Live` was not changed");
     assert_eq!(live(&world), "Article");
 }
@@ -488,7 +505,7 @@ fn a_pending_switch_is_verified_again() {
         let mut object = (*world.store().object("Copy", "", all[0].id).unwrap()).clone();
         object.properties = json!({"title": "edited"}).to_string().into();
         world.store().put("Copy", "", all[0].id, Some(object));
-        world.run(&words).with(13);
+        world.run(&words).exits(Exit::Difference);
         assert_eq!(live(&world), "Article");
     }
 }
@@ -501,7 +518,7 @@ fn a_resume_checks_a_re_created_tenant_again_and_says_how_many_it_has_not() {
         let words = format!("{words} --verify");
         let killed = || killed_after_checks(&words);
         let world = killed();
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         ended.assert_says("checked by an earlier attempt, and not again: ");
         world.assert_equal("Article", "Copy");
 
@@ -528,7 +545,7 @@ fn a_restore_names_an_inactive_tenant_that_was_deleted_while_it_was_stopped() {
         world.store().remove_tenant("Copy", "t09");
         world
             .run(&words)
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_says("deleted during the job: t09");
         assert_eq!(world.store().count("Copy"), 28);
     }
@@ -548,9 +565,9 @@ fn a_job_whose_source_is_gone_names_the_way_to_end_it() {
         let cancel = format!("jobs cancel {job}");
         world
             .run(&format!("{words} --resume"))
-            .with(10)
+            .exits(Exit::NotFound)
             .assert_says(&cancel);
-        world.run(&cancel).with(0);
+        world.run(&cancel).succeeds();
     }
 }
 
@@ -567,8 +584,10 @@ fn a_job_that_the_server_refuses_halfway_names_the_ways_to_end_it() {
     world.sandbox.faults().add(refusal);
     let ended = world.run("col copy Article Copy --batch-size 10 --workers 1");
     let job = world.unfinished().unwrap();
-    ended.with(12).assert_says(&format!("jobs cancel {job}"));
-    world.run(&format!("jobs cancel {job}")).with(0);
+    ended
+        .exits(Exit::Unauthorised)
+        .assert_says(&format!("jobs cancel {job}"));
+    world.run(&format!("jobs cancel {job}")).succeeds();
     assert_eq!(world.unfinished(), None);
 }
 
@@ -579,11 +598,11 @@ fn a_resumed_copy_that_needs_another_flag_names_a_way_that_works() {
     let words = "col copy Article Copy --tenant x --resume";
     world.run_killed(words, 1, WRITE, Moment::Before);
     world.store().set_activity("Article", "x", Activity::Cold);
-    let ended = world.run(words).with(6);
+    let ended = world.run(words).exits(Exit::SourceRefused);
     ended.assert_says("--restart");
     ended.assert_says("--activate-tenants");
     let again = words.replace("--resume", "--restart --activate-tenants");
-    world.run(&again).with(0);
+    world.run(&again).succeeds();
     assert_eq!(world.store().count("Copy"), 2);
 }
 
@@ -600,7 +619,7 @@ fn a_restore_ends_if_only_its_inactive_tenants_still_identify_the_target() {
     }
     world
         .run(&words)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("alias `Live` was not changed");
 }
 
@@ -617,7 +636,7 @@ fn a_restore_of_only_inactive_tenants_ends_after_a_kill_at_its_last_requests() {
     for number in sample::one_in(5, all - 9..=all) {
         let world = world();
         world.run_killed(&words, number, ANY, Moment::Before);
-        world.run(&words).with(0);
+        world.run(&words).succeeds();
         world.assert_equal("Article", "Copy");
         let states = ["Article", "Copy"].map(|it| world.store().tenants(it));
         assert_eq!(states[0], states[1], "{number} of {all}");

@@ -5,7 +5,7 @@ use support::program::{Moment, World};
 
 #[test]
 fn a_move_that_is_resumed_after_its_switch_mends_no_finished_write() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let alias = r#"{"alias": "Live", "class": "Article"}"#;
     support::send(world.sandbox.addr(), "POST", "/v1/aliases", alias);
     let store = world.store().clone();
@@ -21,7 +21,7 @@ fn a_move_that_is_resumed_after_its_switch_mends_no_finished_write() {
     let words =
         "col copy Article Next --block-writes --switch-alias Live --drain 1ms --force --resume";
     world.run_killed(words, 1, ("PUT", "/v1/aliases/"), Moment::After);
-    world.run(words).with(0);
+    world.run(words).succeeds();
     assert_eq!(world.store().dump("Next").len(), 4);
     assert!(
         world

@@ -28,7 +28,7 @@ fn add_objects(store: &Store, seed: u64, count: usize) {
 /// A busy machine only makes the command take longer.
 fn takes_at_least(world: &World, words: &str, seconds: u64) {
     let began = Instant::now();
-    world.run(words).with(0);
+    world.run(words).succeeds();
     assert!(began.elapsed() >= Duration::from_secs(seconds), "{words}");
 }
 
@@ -36,7 +36,7 @@ fn takes_at_least(world: &World, words: &str, seconds: u64) {
 #[ignore = "thorough"]
 fn a_verification_keeps_the_rate() {
     takes_at_least(
-        &World::with(30),
+        &World::with_objects(30),
         "col backup Article --verify --rate 10/s",
         6,
     );
@@ -44,7 +44,7 @@ fn a_verification_keeps_the_rate() {
 
 #[test]
 fn a_catch_up_keeps_the_rate() {
-    let world = World::with(2);
+    let world = World::with_objects(2);
     let store = world.store().clone();
     world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
         add_objects(&store, 7, 40)
@@ -60,7 +60,7 @@ fn a_catch_up_keeps_the_rate() {
 #[test]
 #[ignore = "thorough"]
 fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
-    let world = World::with(2);
+    let world = World::with_objects(2);
     let round = Arc::new(AtomicUsize::new(0));
     // After the object with this id, the first pass cannot meet the new ones.
     let first = world
@@ -83,7 +83,7 @@ fn a_move_that_cannot_follow_at_the_rate_warns_and_ends() {
     }
     let ended = world
         .run("col copy Article Copy --catch-up --workers 1 --rate 500/s")
-        .with(0);
+        .succeeds();
     assert!(
         ended.stderr.contains("catching up at full speed"),
         "{ended:#?}"
@@ -107,22 +107,22 @@ fn a_sync_splits_a_read_that_the_server_refuses() {
         world.store().fill("Article", 2, 256, 1);
         world
             .run("col copy Article Copy --sync --transport grpc")
-            .with(0);
+            .succeeds();
         add_objects(world.store(), 7, 300);
         world
             .run("col copy Article Copy --sync --transport grpc")
-            .with(0);
+            .succeeds();
         world.assert_equal("Article", "Copy");
     }
 }
 
 #[test]
 fn a_batch_is_worth_half_a_second_at_most() {
-    let world = World::with(100);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(100);
+    world.run("col backup Article").succeeds();
     world
         .run("col restore latest --name Copy --rate 50/s")
-        .with(0);
+        .succeeds();
     let restore = world
         .jobs()
         .into_iter()
@@ -137,8 +137,8 @@ fn a_batch_is_worth_half_a_second_at_most() {
 fn the_rate_holds_after_a_server_has_stalled() {
     const RATE: usize = 20;
     for words in ["col restore latest --name Copy", "col copy Article Copy"] {
-        let world = World::with(240);
-        world.run("col backup Article").with(0);
+        let world = World::with_objects(240);
+        world.run("col backup Article").succeeds();
         let running = world.start_held(&format!("{words} --rate {RATE}/s --workers 4"), 1, BATCH);
         // Meanwhile the job reads ahead.
         assert!(!running.ends_within(Duration::from_secs(4)));
@@ -159,6 +159,6 @@ fn the_rate_holds_after_a_server_has_stalled() {
             let written = window.last().map_or(0, |(_, count, _)| count - before);
             assert!(written <= 10 * RATE, "{words}: {written}");
         }
-        running.wait().with(0);
+        running.wait().succeeds();
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Fault, RequestInfo, Rule, Settings, Store, When};
 use serde_json::{Value, json};
-use support::program::{Moment, Running, World};
+use support::program::{Exit, Moment, Running, World};
 use support::sample;
 use uuid::Uuid;
 
@@ -156,7 +156,7 @@ impl Scene {
 fn a_shuffled_merge_needs_a_few_requests_for_each_batch() {
     let [small, large] = [2, 12].map(|batches| {
         let scene = Scene::new(300, batches);
-        scene.world.run(SKIP).with(0);
+        scene.world.run(SKIP).succeeds();
         scene.assert_merged();
         assert_eq!((scene.listings(), scene.single_misses()), (1, PROBED));
         scene.world.sandbox.requests().len()
@@ -184,7 +184,7 @@ fn every_policy_and_a_copy_use_the_listing() {
             scene.new.iter().chain(shared).map(Uuid::to_string),
             "file",
         );
-        scene.world.run(&command).with(0);
+        scene.world.run(&command).succeeds();
         scene.assert_titles(shared, title);
         scene.assert_titles(&scene.new, "file");
         assert!(scene.single_misses() <= PROBED, "{command}");
@@ -201,9 +201,9 @@ fn the_check_of_absent_columns_uses_a_listing_and_names_its_step() {
         let rows: String = scene.new.iter().map(line).collect();
         let file = scene.world.at("feed.jsonl");
         std::fs::write(&file, rows.clone() + &line(&scene.old[0])).unwrap();
-        scene.world.run(merge).with(14);
+        scene.world.run(merge).exits(Exit::Incompatible);
         std::fs::write(&file, rows).unwrap();
-        let ended = scene.world.run(merge).with(0);
+        let ended = scene.world.run(merge).succeeds();
         ended.assert_has("what objects of `Doc` would lose");
         scene.assert_merged();
         assert_eq!(scene.single_misses(), PROBED);
@@ -216,7 +216,7 @@ fn the_check_of_absent_columns_uses_a_listing_and_names_its_step() {
 #[ignore = "thorough"]
 fn a_small_file_does_not_list_a_large_target() {
     let scene = Scene::new(10_000, 1);
-    scene.world.run(SKIP).with(0);
+    scene.world.run(SKIP).succeeds();
     scene.assert_merged();
     assert_eq!(scene.listings(), 0);
     let requests = scene.world.sandbox.requests().len();
@@ -246,7 +246,7 @@ fn new_ids_are_read_singly_where_a_filter_proves_nothing() {
         };
         let world = World::over(settings, Store::cluster(nodes));
         let scene = Scene::over(world, &schema, 300, 2);
-        scene.world.run(&format!("{SKIP} {flags}")).with(0);
+        scene.world.run(&format!("{SKIP} {flags}")).succeeds();
         scene.assert_merged();
         assert!(
             scene.single_misses() >= scene.new.len(),
@@ -272,7 +272,7 @@ fn objects_from_before_and_after_the_listing_are_kept() {
     let deleted = scene.old[scene.new.len() - 1];
     scene.world.store().put("Doc", "", deleted, None);
     scene.world.sandbox.faults().clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     scene.assert_titles(before, "before");
     scene.assert_titles(after, "after");
     scene.assert_titles(&[deleted], "file");
@@ -291,7 +291,7 @@ fn a_short_or_empty_reply_of_the_filter_makes_no_id_new() {
         let faults = scene.world.sandbox.faults();
         faults.add(Rule::new("POST", "/v1/graphql", when, fault));
         faults.release();
-        running.wait().with(0);
+        running.wait().succeeds();
         scene.assert_titles(scene.last_new(), "after");
     }
 }
@@ -313,7 +313,7 @@ fn an_id_that_the_job_has_sent_or_seen_is_read_singly() {
     scene.world.sandbox.faults().clear();
     running
         .wait()
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has("10 ids are in the archive more than once");
     scene.assert_titles(sent, "file");
     scene.assert_titles(seen, "after");
@@ -334,7 +334,7 @@ fn the_ids_are_listed_again_after_a_restart_or_an_outage() {
             scene.world.store().crash(1);
         }
         faults.release();
-        running.wait().with(0);
+        running.wait().succeeds();
         scene.assert_titles(scene.last_new(), "after");
         assert_eq!(scene.listings(), 2);
     }
@@ -350,7 +350,7 @@ fn single_failures_cause_no_further_listing() {
         When::Every(17),
         support::unavailable(),
     ));
-    scene.world.run(SKIP).with(0);
+    scene.world.run(SKIP).succeeds();
     scene.assert_merged();
     assert!(faults.struck(rule) > 3);
     assert_eq!(scene.listings(), 1);
@@ -369,7 +369,7 @@ fn a_tenant_that_is_deleted_after_its_listing_stays_deleted() {
         .world
         .at_request(1, next_read, move || store.remove_tenant("Doc", "acme"));
     scene.world.sandbox.faults().clear();
-    running.wait().with(3);
+    running.wait().exits(Exit::Incomplete);
     assert!(scene.world.store().tenants("Doc").is_empty());
 }
 
@@ -381,7 +381,7 @@ fn a_kill_or_a_lost_reply_at_any_request_overwrites_no_kept_object() {
         let scene = Scene::new(300, 3);
         let lost_reply = Rule::any(When::Nth(number..=number), Fault::ResetAfter);
         scene.world.sandbox.faults().add(lost_reply);
-        scene.world.run(SKIP).with(0);
+        scene.world.run(SKIP).succeeds();
         scene.assert_merged();
 
         let scene = Scene::new(300, 3);
@@ -389,26 +389,26 @@ fn a_kill_or_a_lost_reply_at_any_request_overwrites_no_kept_object() {
             .world
             .run_killed(SKIP, number, ("", ""), Moment::After);
         if killed.code.is_some() {
-            killed.with(0);
+            killed.succeeds();
             return;
         }
         scene
             .world
             .run(&format!("{SKIP} --resume --verify"))
-            .with(0);
+            .succeeds();
         scene.assert_merged();
     }
 }
 
 #[test]
 fn the_plan_of_a_merge_names_the_dry_run_and_the_unprotected_time() {
-    let world = World::with(3);
-    world.run("col backup Article").with(0);
-    world.run("col copy Article Copy").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup Article").succeeds();
+    world.run("col copy Article Copy").succeeds();
     for command in ["col restore latest", "col copy Article Copy"] {
         world
             .run(&format!("{command} --merge --on-conflict newer -v"))
-            .with(15)
+            .exits(Exit::Declined)
             .assert_has_words("unless they are newer; --dry-run counts them")
             .assert_has_words("except between the check of an object and its write");
     }

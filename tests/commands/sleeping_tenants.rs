@@ -7,7 +7,7 @@ use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
 use elysiactl::sandbox::{Object, RequestInfo, Settings, Store, sample_definition, sample_id};
 use jiff::Timestamp;
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 type Request = (&'static str, &'static str);
 
@@ -105,7 +105,7 @@ fn is_listing(request: &RequestInfo, collection: &str, tenant: &str) -> bool {
 /// Requires exit code 0, and equal objects and states.
 #[track_caller]
 pub fn assert_migrates(world: &World, flags: &str) -> Ended {
-    let ended = copy(world, flags).with(0);
+    let ended = copy(world, flags).succeeds();
     let store = world.store();
     assert!(
         store.dump("Article") == store.dump("Copy"),
@@ -135,7 +135,7 @@ fn a_migration_copies_the_write_to_a_tenant_that_sleeps_again() {
 fn a_blocked_backup_advises_no_flag_that_it_refuses() {
     let ended = with_inactive(1)
         .run("col backup Article --block-writes")
-        .with(6);
+        .exits(Exit::SourceRefused);
     ended.assert_says("activate them on the server first");
     assert!(!ended.stderr.contains("--activate-tenants"), "{ended:#?}");
 }
@@ -145,7 +145,7 @@ fn a_switch_without_a_catch_up_is_refused_after_a_write_to_a_tenant_that_sleeps_
     let world = with_inactive(3);
     after_objects_pass(&world, |store| write(store, "Article", "t02"));
     copy(&world, "--switch-alias Live")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("1 object added");
     assert_eq!(world.store().aliases()["Live"], "Article");
 }
@@ -202,7 +202,7 @@ fn a_tenant_that_cannot_be_read_prevents_the_switch_and_is_named() {
         });
         let ended = world.run(&format!("col copy Article Copy {MOVE} {flag}"));
         ended
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_says(&format!("could not be compared with the source: {tenant}"));
         assert_eq!(world.store().aliases()["Live"], "Article");
     }
@@ -214,7 +214,7 @@ fn a_tenant_that_is_visited_while_others_are_compared_is_compared_again() {
     let world = with_inactive(10).over_rest();
     // The job waits in its second window, so only its watch sees the visit.
     let plain = with_inactive(10).over_rest();
-    copy(&plain, "").with(0);
+    copy(&plain, "").succeeds();
     let number = plain.sandbox.count(SET_STATES.0, SET_STATES.1) as u64 + 3;
     let running = world.start_held(&format!("{COPY} {MOVE}"), number, SET_STATES);
     wake_and_write(world.store(), "Article", "t05");
@@ -223,7 +223,7 @@ fn a_tenant_that_is_visited_while_others_are_compared_is_compared_again() {
     looked.recv_timeout(Duration::from_mins(1)).unwrap();
     world.store().set_activity("Article", "t05", Cold);
     world.sandbox.faults().release();
-    running.wait().with(0);
+    running.wait().succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -293,7 +293,7 @@ fn a_job_that_is_killed_at_the_end_of_a_window_leaves_no_tenant_blocked() {
         world.run_killed(&format!("{COPY} {MOVE}"), 1, block, moment);
         if is_cancelled {
             let job = world.unfinished().unwrap();
-            world.run(&format!("jobs cancel {job}")).with(0);
+            world.run(&format!("jobs cancel {job}")).succeeds();
         } else {
             assert_migrates(&world, MOVE);
         }
@@ -372,7 +372,9 @@ fn a_small_remainder_stays_blocked_through_the_switch_and_a_large_one_prevents_i
             assert_migrates(&world, MOVE);
             assert_eq!(blocked.try_recv(), Ok(4));
         } else {
-            copy(&world, MOVE).with(3).assert_says("(33 in all)");
+            copy(&world, MOVE)
+                .exits(Exit::Incomplete)
+                .assert_says("(33 in all)");
             assert_eq!(world.sandbox.count(BLOCK.0, BLOCK.1), 0);
             assert_eq!(world.store().aliases()["Live"], "Article");
         }
@@ -391,7 +393,11 @@ fn a_tenant_that_wakes_or_sleeps_at_the_switch_is_a_fault_only_after_a_write() {
                     write(store, "Article", tenant);
                 }
             });
-            let ended = copy(&world, MOVE).with(if is_written { 3 } else { 0 });
+            let ended = copy(&world, MOVE).exits(if is_written {
+                Exit::Incomplete
+            } else {
+                Exit::Done
+            });
             assert_eq!(
                 ended.stderr.contains(&format!("tenant `{tenant}` of")),
                 is_written,
@@ -422,8 +428,8 @@ fn a_tenant_that_applications_use_in_the_target_after_the_switch_stays_active() 
         match ending {
             "cancel" => world
                 .run(&format!("jobs cancel {}", world.unfinished().unwrap()))
-                .with(0),
-            _ => copy(&world, &flags).with(0),
+                .succeeds(),
+            _ => copy(&world, &flags).succeeds(),
         };
         let mut active = world.store().tenants("Copy");
         active.retain(|_, state| *state == Hot);
@@ -442,7 +448,7 @@ fn verify_tells_a_write_that_was_never_copied_from_a_deletion_in_the_target() {
     let world = with_inactive(3);
     at(&world, BLOCK, |store| write(store, "Article", "t02"));
     copy(&world, &flags)
-        .with(13)
+        .exits(Exit::Difference)
         .assert_says("never copied, and are only in `Article`: t02");
 
     let world = with_inactive(3);
@@ -450,7 +456,7 @@ fn verify_tells_a_write_that_was_never_copied_from_a_deletion_in_the_target() {
         store.put("Copy", "t02", sample_id("Article", 1, 2), None)
     });
     copy(&world, &flags)
-        .with(0)
+        .succeeds()
         .assert_says("changed since the cut-over");
     assert_eq!(world.store().count("Copy"), 9);
 }
@@ -503,7 +509,7 @@ fn a_cancelled_migration_deactivates_its_tenants_and_advises_a_merge_that_works(
     );
     let ended = world.run(&format!("jobs cancel {}", world.unfinished().unwrap()));
     ended
-        .with(0)
+        .succeeds()
         .assert_says("without --catch-up, --block-writes");
     assert_eq!(world.store().tenants("Copy")["t00"], Cold);
     assert_migrates(&world, "--merge --on-conflict skip --force");

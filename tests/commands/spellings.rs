@@ -44,12 +44,12 @@ fn scene(has_vectors: bool) -> World {
 #[test]
 fn checks_and_merges_find_every_common_spelling_and_write_nothing() {
     for world in [scene(true), scene(false).over_rest()] {
-        world.run("col check Doc").with(0);
-        world.run("col backup Doc").with(0);
+        world.run("col check Doc").succeeds();
+        world.run("col backup Doc").succeeds();
         for flags in ["--merge --on-conflict skip", "--replace"] {
             world
                 .run(&format!("col restore latest {flags} --force"))
-                .with(0);
+                .succeeds();
         }
         assert_eq!(world.sandbox.count("PATCH", ""), 0);
         assert_eq!(world.sandbox.count("POST", "/v1/batch/objects"), 1);
@@ -59,7 +59,7 @@ fn checks_and_merges_find_every_common_spelling_and_write_nothing() {
 #[test]
 fn a_clear_deletes_every_common_spelling_in_batches() {
     let world = scene(true);
-    world.run("col clear Doc --method by-id --force").with(0);
+    world.run("col clear Doc --method by-id --force").succeeds();
     assert_eq!(world.store().count("Doc"), 0);
     assert_eq!(world.sandbox.count("DELETE", "/v1/objects/"), 0);
 }
@@ -74,6 +74,6 @@ fn a_clear_divides_a_filter_that_is_too_large_for_a_gateway() {
         support::status(413),
     );
     world.sandbox.faults().add(refusal);
-    world.run("col clear Doc --method by-id --force").with(0);
+    world.run("col clear Doc --method by-id --force").succeeds();
     assert_eq!(world.store().count("Doc"), 0);
 }

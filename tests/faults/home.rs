@@ -4,12 +4,12 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
 use support::object_store::ObjectStore;
-use support::program::{World, start};
+use support::program::{Exit, World, start};
 
 #[test]
 #[ignore = "thorough"]
 fn the_hint_for_settings_in_a_closed_home_names_the_variable() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let store = ObjectStore::start();
     let home = world.at("home");
     fs::create_dir(&home).unwrap();
@@ -32,7 +32,7 @@ fn the_hint_for_settings_in_a_closed_home_names_the_variable() {
             .envs(store.environment())
             .env("HOME", &home)
             .env("XDG_CONFIG_HOME", config);
-        let ended = start(command).wait().with(1);
+        let ended = start(command).wait().exits(Exit::Failed);
         let says = |words| ended.stderr.contains(words);
         assert!(
             says(file) && says("set `HOME`") && !says("chown"),

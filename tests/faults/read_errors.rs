@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
 use serde_json::json;
 use support::object_store::{ObjectStore, StoreFault};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 const RESTORE_ALL: &str = "col restore --all --from out";
 
@@ -22,7 +22,7 @@ fn grow_and_back_up(world: &World, flags: &str) -> String {
 fn back_up(world: &World, flags: &str) -> String {
     let path = world
         .run(&format!("col backup Article -o out {flags}"))
-        .with(0)
+        .succeeds()
         .path();
     path.file_name().unwrap().to_str().unwrap().to_owned()
 }
@@ -78,7 +78,7 @@ fn assert_blames_no_archive(ended: &Ended) {
 #[test]
 #[ignore = "thorough"]
 fn a_failed_read_of_a_document_is_no_damage() {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let only = back_up(&world, "--format json");
     fail_each_read(&world, &only, "col restore latest --from out");
     let newer = grow_and_back_up(&world, "--format json -z");
@@ -89,7 +89,7 @@ fn a_failed_read_of_a_document_is_no_damage() {
 #[test]
 #[ignore = "thorough"]
 fn a_failed_read_of_a_base_does_not_condemn_its_differential() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let base = back_up(&world, "--differential");
     assert!(grow_and_back_up(&world, "--differential").contains("_diff_"));
     fail_each_read(&world, &format!("{base}/manifest"), RESTORE_ALL);
@@ -115,7 +115,7 @@ fn a_failed_read_of_a_holder_chooses_no_older_copy_of_its_tenant() {
 #[test]
 #[ignore = "thorough"]
 fn a_failed_read_of_an_export_is_no_damage() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let export = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/tests/data/export-1.40/nightly"
@@ -129,7 +129,7 @@ fn a_failed_read_of_an_export_is_no_damage() {
 #[test]
 #[ignore = "thorough"]
 fn a_failed_download_is_no_damage() {
-    let world = World::with(2);
+    let world = World::with_objects(2);
     let store = ObjectStore::start();
     let name = back_up(&world, "--format json");
     std::fs::copy(world.at(&format!("out/{name}")), store.file("a.json")).unwrap();
@@ -143,6 +143,6 @@ fn a_failed_download_is_no_damage() {
         });
         let mut command = world.command("col verify s3://backups/a.json");
         command.envs(store.environment());
-        assert_blames_no_archive(&start(command).wait().with(1));
+        assert_blames_no_archive(&start(command).wait().exits(Exit::Failed));
     }
 }

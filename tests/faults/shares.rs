@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 struct Share {
     world: World,
@@ -15,7 +15,7 @@ struct Share {
 
 impl Share {
     fn new(mode: Option<&'static str>) -> Share {
-        let world = World::with(3);
+        let world = World::with_objects(3);
         std::fs::write(world.at("shares.c"), include_str!("shares.c")).unwrap();
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-o", "shares.so", "shares.c"]);
@@ -60,12 +60,12 @@ impl Share {
 #[test]
 fn a_share_with_fixed_modes_holds_verified_archives_jobs_and_metrics() {
     let share = Share::new(Some("755"));
-    share.run("config init --output @/vault").with(0);
+    share.run("config init --output @/vault").succeeds();
     let flags = "--state-dir @/state --group-readable --metrics-file @/metrics.prom";
-    let ended = share.run(&format!("col backup {flags}")).with(0);
+    let ended = share.run(&format!("col backup {flags}")).succeeds();
     assert!(!ended.stderr.contains("warning"), "{ended:#?}");
     assert!(share.world.path().join("share/metrics.prom").exists());
-    share.run("status").with(0);
+    share.run("status").succeeds();
 }
 
 #[test]
@@ -73,19 +73,27 @@ fn a_share_that_keeps_the_group_out_refuses_group_readable() {
     let share = Share::new(Some("700"));
     share
         .run("col backup Article -o @/vault --group-readable")
-        .with(7);
-    share.run("col backup Article -o @/vault --verify").with(0);
+        .exits(Exit::TargetRefused);
+    share
+        .run("col backup Article -o @/vault --verify")
+        .succeeds();
 }
 
 #[test]
 fn a_mounted_object_store_names_what_works_before_anything_is_left() {
     let share = Share::new(None);
     for (flags, code, remedy) in [
-        ("-o @/vault", 7, "--format jsonl"),
-        ("-o local --state-dir @/state", 1, "--state-dir"),
-        ("-o local --checkpoint @/checkpoints", 1, "--checkpoint"),
+        ("-o @/vault", Exit::TargetRefused, "--format jsonl"),
+        ("-o local --state-dir @/state", Exit::Failed, "--state-dir"),
+        (
+            "-o local --checkpoint @/checkpoints",
+            Exit::Failed,
+            "--checkpoint",
+        ),
     ] {
-        let ended = share.run(&format!("col backup Article {flags}")).with(code);
+        let ended = share
+            .run(&format!("col backup Article {flags}"))
+            .exits(code);
         let (_, hint) = ended.stderr.split_once("hint:").unwrap();
         assert!(hint.contains(remedy), "{ended:#?}");
         assert_eq!(share.world.unfinished(), None);
@@ -98,7 +106,7 @@ fn a_mounted_object_store_names_what_works_before_anything_is_left() {
     );
     share
         .run("col backup Article -o @/vault --format jsonl --verify")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -106,7 +114,7 @@ fn a_mount_that_renames_no_folder_is_refused_before_an_object_is_read() {
     let share = Share::with_rule("gcsfuse");
     let ended = share
         .run("col backup Article -o @/vault --format jsonl")
-        .with(7);
+        .exits(Exit::TargetRefused);
     let (_, hint) = ended.stderr.split_once("hint:").unwrap();
     assert!(hint.contains("gs://"), "{ended:#?}");
     assert!(share.world.jobs().is_empty());
@@ -119,7 +127,11 @@ fn jobs_live_and_end_on(rule: &'static str) {
     let share = Share::with_rule(rule);
     let world = &share.world;
     let store = share.world.store();
-    let run = |words: &str| share.run(&format!("{words} --state-dir @/state")).with(0);
+    let run = |words: &str| {
+        share
+            .run(&format!("{words} --state-dir @/state"))
+            .succeeds()
+    };
     let folders = |kind: &str| {
         let folder = format!("share/state/{kind}");
         let mut names = [world.archives(&folder), world.hidden(&folder)].concat();

@@ -7,8 +7,8 @@ use support::{budget, sample};
 
 #[test]
 fn a_quick_test_fails_when_it_starts_too_many_processes() {
-    let world = World::with(0);
-    let run = || start(world.command_of("true")).wait().with(0);
+    let world = World::with_objects(0);
+    let run = || start(world.command_of("true")).wait().succeeds();
     for _ in 0..budget::LIMIT {
         run();
     }

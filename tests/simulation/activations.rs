@@ -7,7 +7,7 @@ use elysiactl::sandbox::Activity::{self, Cold, Hot};
 use elysiactl::sandbox::{Settings, Store, sample_definition};
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 use support::sample;
 
 const NAME: &str = "Article";
@@ -55,7 +55,7 @@ fn a_clear_that_is_killed_at_its_first_activation_is_resumed_or_cancelled() {
         for moment in [Moment::Before, Moment::After] {
             let world = world_with([Cold, Cold]);
             world.run_killed(CLEAR_OF_B, 1, CHANGE_OF_STATE, moment);
-            jobs(&world, verb).with(0);
+            jobs(&world, verb).succeeds();
             assert_eq!(world.store().count(NAME), left);
             assert_eq!(states(&world, NAME), [Cold, Cold]);
         }
@@ -70,8 +70,8 @@ fn a_clear_that_has_seen_no_object_leaves_a_recreated_collection_alone() {
         world.run_killed(clear, 1, CHANGE_OF_STATE, Moment::After);
         support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
         create(world.store(), [Hot, Hot]);
-        jobs(&world, "resume").with(8);
-        jobs(&world, "cancel").with(8);
+        jobs(&world, "resume").exits(Exit::Mismatch);
+        jobs(&world, "cancel").exits(Exit::Mismatch);
         assert_eq!(world.store().count(NAME), 6);
         assert_eq!(states(&world, NAME), [Hot, Hot]);
     }
@@ -90,7 +90,7 @@ fn a_resumed_clear_does_not_take_the_activations_of_its_backup_for_a_change() {
         } else {
             world.run(clear)
         }
-        .with(0);
+        .succeeds();
         assert_eq!(world.store().count(NAME), 0);
         assert_eq!(states(&world, NAME), [Cold, Cold]);
     }
@@ -102,14 +102,14 @@ fn a_later_sync_that_is_killed_among_inactive_tenants_is_resumed_or_cancelled() 
     let sync = "col copy Article Standby --sync --activate-tenants";
     for verb in ["resume", "cancel"] {
         let world = world_with([Cold, Cold]);
-        world.run(sync).with(0);
+        world.run(sync).succeeds();
         world.store().fill(NAME, 2, 2, 2);
         world.run_killed(sync, 1, BATCH, Moment::Before);
         assert_eq!(
             [NAME, "Standby"].map(|it| states(&world, it)),
             [[Hot, Hot]; 2]
         );
-        jobs(&world, verb).with(0);
+        jobs(&world, verb).succeeds();
         assert_eq!(
             [NAME, "Standby"].map(|it| states(&world, it)),
             [[Cold, Cold]; 2]
@@ -151,7 +151,7 @@ fn a_slow_request_activates_no_tenant_after_an_interrupted_job_has_ended() {
         ));
         arrived.recv_timeout(Duration::from_secs(600)).unwrap();
         backup.signal(Signal::INT);
-        backup.wait().with(4);
+        backup.wait().exits(Exit::Interrupted);
         world.wait_until_idle();
         assert_eq!(states(&world, NAME), [Hot, Cold], "{path} over {transport}");
     }
@@ -164,8 +164,8 @@ fn the_undo_of_a_clear_does_not_miss_the_tenants_that_the_clear_has_skipped() {
     let objects = world.store().dump(NAME);
     let cleared = world
         .run("col clear Article --backup-to saved --skip-inactive --force")
-        .with(0);
-    world.run(&printed_undo(&cleared)).with(0);
+        .succeeds();
+    world.run(&printed_undo(&cleared)).succeeds();
     assert_eq!(world.store().dump(NAME), objects);
     assert_eq!(states(&world, NAME), [Hot, Cold]);
 }
@@ -173,15 +173,15 @@ fn the_undo_of_a_clear_does_not_miss_the_tenants_that_the_clear_has_skipped() {
 #[test]
 #[ignore = "thorough"]
 fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
-    let world = World::with(6);
+    let world = World::with_objects(6);
     let other = World::new(Settings::default());
     let objects = world.store().dump(NAME);
     let clear = "col clear Article --backup-to saved --force --batch-size 1";
     world.run_killed(clear, 5, ("GET", "/v1/objects?"), Moment::Before);
-    let mut undo = world.command(&printed_undo(&jobs(&world, "resume").with(0)));
+    let mut undo = world.command(&printed_undo(&jobs(&world, "resume").succeeds()));
     undo.env("WEAVIATE_URL", other.sandbox.url())
         .env("WEAVIATE_GRPC_URL", other.sandbox.grpc_url());
-    start(undo).wait().with(0);
+    start(undo).wait().succeeds();
     assert_eq!(world.store().dump(NAME), objects);
 }
 
@@ -190,7 +190,7 @@ fn the_undo_of_a_resumed_clear_reaches_the_server_of_the_job() {
 fn a_clear_that_skips_all_tenants_has_nothing_to_save_or_to_undo() {
     let world = world_with([Cold, Cold]);
     let cleared = world.run("col clear Article --backup-to saved --skip-inactive --force");
-    assert!(!cleared.with(0).stderr.contains("to undo"));
+    assert!(!cleared.succeeds().stderr.contains("to undo"));
     assert_eq!(world.store().count(NAME), 6);
 }
 
@@ -201,7 +201,7 @@ fn a_clear_that_is_killed_before_it_creates_the_tenants_again_can_be_restarted()
     let clear = "col clear Article --force";
     let killed = world.run_killed(clear, 1, ("POST", CHANGE_OF_STATE.1), Moment::Before);
     assert_eq!((killed.code, states(&world, NAME)), (None, vec![]));
-    world.run(&format!("{clear} --restart")).with(0);
+    world.run(&format!("{clear} --restart")).succeeds();
     assert_eq!(
         (world.store().count(NAME), states(&world, NAME)),
         (0, vec![Hot, Hot])
@@ -221,7 +221,7 @@ fn a_copy_of_some_objects_is_resumed_inside_an_activated_tenant() {
     );
     let killed = world.run_killed(&copy, 5, BATCH, Moment::After);
     assert_eq!(killed.code, None);
-    world.run(&copy).with(0);
+    world.run(&copy).succeeds();
     assert_eq!(
         (world.store().count("Next"), states(&world, NAME)),
         (ids.len(), vec![Cold, Cold])
@@ -233,14 +233,14 @@ fn a_copy_of_some_objects_is_resumed_inside_an_activated_tenant() {
 fn a_conflict_in_an_inactive_tenant_of_the_source_stops_a_copy_before_it_writes() {
     let world = world_with([Hot, Cold]);
     let copy = "col copy Article Next --activate-tenants";
-    world.run(&format!("{copy} --tenant b")).with(0);
+    world.run(&format!("{copy} --tenant b")).succeeds();
     world.store().fill(NAME, 6, 0, 1);
     let before = world.store().dump("Next");
     world
         .run(&format!(
             "{copy} --merge --on-conflict fail --force --batch-size 2 --workers 1"
         ))
-        .with(7);
+        .exits(Exit::TargetRefused);
     assert!(world.store().dump("Next") == before);
     assert_eq!(states(&world, NAME), [Hot, Cold]);
 }
@@ -248,13 +248,13 @@ fn a_conflict_in_an_inactive_tenant_of_the_source_stops_a_copy_before_it_writes(
 #[test]
 #[ignore = "thorough"]
 fn a_job_that_is_killed_in_its_first_batch_restarts_unless_others_have_written() {
-    for (objects_of_others, code) in [(0, 0), (8, 8)] {
+    for (objects_of_others, code) in [(0, Exit::Done), (8, Exit::Mismatch)] {
         let world = world_with([Hot, Hot]);
         let copy = "col copy Article Next --force";
         world.run_killed(copy, 1, BATCH, Moment::After);
         world.store().fill("Next", objects_of_others, 2, 2);
         let before = world.store().count("Next");
-        world.run(&format!("{copy} --restart")).with(code);
+        world.run(&format!("{copy} --restart")).exits(code);
         assert_eq!(world.store().count("Next"), before.max(6));
     }
 }

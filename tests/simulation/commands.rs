@@ -392,9 +392,9 @@ pub fn knows(word: &str) -> bool {
     ];
     static HELP: OnceLock<String> = OnceLock::new();
     let read = || {
-        let world = support::program::World::with(0);
+        let world = support::program::World::with_objects(0);
         let commands = ["col backup", "col copy", "col restore", "backups"];
-        let help = commands.map(|it| world.run(&format!("{it} --help")).with(0).stdout);
+        let help = commands.map(|it| world.run(&format!("{it} --help")).succeeds().stdout);
         help.concat()
     };
     let is_other_program = std::env::var_os("ELYSIACTL_TEST_PROGRAM").is_some();

@@ -88,7 +88,7 @@ impl Site {
             world.store().add_tenant(USERS, tenant, Activity::Hot);
         }
         world.store().fill(USERS, 8, 4, 0);
-        let key = (seed % 3 == 1).then(|| world.run("key new key").with(0).stdout);
+        let key = (seed % 3 == 1).then(|| world.run("key new key").succeeds().stdout);
         let mut site = Site {
             key,
             owed: BTreeSet::new(),

@@ -432,7 +432,7 @@ impl Operator<'_> {
             "jobs ls --unfinished --json {}",
             self.task.job_flags(self.sites)
         );
-        let lines = self.sites.run(Site::Main, &line).with(0).json();
+        let lines = self.sites.run(Site::Main, &line).succeeds().json();
         let id = |line: &Value| match line["type"].as_str()? {
             kind @ ("job" | "run") => line[kind].as_str().map(str::to_owned),
             _ => None,

@@ -7,7 +7,7 @@ use elysiactl::sandbox::{
     Activity, Fault, Rule, Settings, Store, When, sample_definition, sample_id,
 };
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const NAME: &str = "Article";
 const ACTIVATION: (&str, &str) = ("PUT", "/v1/schema/Article/tenants");
@@ -83,7 +83,7 @@ fn cluster_with_a_stale_node() -> Store {
 
 #[test]
 fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_object() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let store = world.store().clone();
     let objects = world.store().dump(NAME);
     let early = objects[0].id;
@@ -111,7 +111,7 @@ fn a_deletion_and_an_insertion_during_the_comparison_of_ids_are_no_unlisted_obje
             store.put(NAME, "", id, object);
         }
     });
-    let ended = world.run("col backup Article -o b").with(0);
+    let ended = world.run("col backup Article -o b").succeeds();
     assert!(ended.stderr.contains("2 objects deleted"), "{ended:#?}");
     assert_eq!(world.store().count(NAME), 9);
 }
@@ -123,7 +123,7 @@ fn replaced_during_verification() -> World {
     fail_once_published(&world, "b");
     world
         .run("col backup Article -o b --activate-tenants --verify")
-        .with(12);
+        .exits(Exit::Unauthorised);
     world.sandbox.faults().clear();
     support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
     create_with_tenants(world.store(), 20, 2);
@@ -135,7 +135,12 @@ fn replaced_during_verification() -> World {
 fn a_look_at_another_collection_leaves_its_tenant_inactive() {
     let world = replaced_during_verification();
     let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
-    assert!(ended.with(3).stderr.contains("cannot be identified"));
+    assert!(
+        ended
+            .exits(Exit::Incomplete)
+            .stderr
+            .contains("cannot be identified")
+    );
     assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
 }
 
@@ -145,7 +150,7 @@ fn a_finished_backup_ends_its_lease_although_it_cannot_deactivate_a_tenant() {
     let world = replaced_during_verification();
     world.store().set_activity(NAME, "b", Activity::Hot);
     let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
-    assert!(ended.with(8).stderr.contains("cannot undo"));
+    assert!(ended.exits(Exit::Mismatch).stderr.contains("cannot undo"));
     assert_eq!(world.hidden("b"), [""; 0]);
 }
 
@@ -165,7 +170,7 @@ fn a_clear_of_an_empty_collection_with_tenants_continues() {
         world.run_killed(&typed, 1, ACTIVATION, Moment::After);
         let by_id = format!("jobs resume {}", world.unfinished().unwrap());
         let resume = if is_by_id { by_id } else { typed };
-        world.run(&resume).with(0);
+        world.run(&resume).succeeds();
         assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
         assert_eq!(world.unfinished(), None);
     }
@@ -178,12 +183,12 @@ fn a_merge_into_an_empty_collection_with_tenants_continues_by_its_id() {
     create_with_tenants(world.store(), 20, 1);
     world.store().set_activity(NAME, "b", Activity::Hot);
     let objects = world.store().dump(NAME);
-    let archive = world.run("col backup Article -o b").with(0).path();
-    world.run("col clear Article --force").with(0);
+    let archive = world.run("col backup Article -o b").succeeds().path();
+    world.run("col clear Article --force").succeeds();
     let merge = format!("col restore {} --merge --force", archive.display());
     world.run_killed(&merge, 1, ("POST", "/v1/batch/objects"), Moment::Before);
     let resume = format!("jobs resume {}", world.unfinished().unwrap());
-    world.run(&resume).with(0);
+    world.run(&resume).succeeds();
     assert_eq!(world.store().dump(NAME), objects);
 }
 
@@ -196,7 +201,7 @@ fn a_clear_continues_after_a_kill_while_it_counted_an_inactive_tenant() {
         let typed = "col clear Article --force --activate-tenants --resume";
         world.run_killed(typed, 1, ACTIVATION, Moment::After);
         let by_id = format!("jobs resume {}", world.unfinished().unwrap());
-        world.run(if is_by_id { &by_id } else { typed }).with(0);
+        world.run(if is_by_id { &by_id } else { typed }).succeeds();
         assert_eq!(world.store().tenants(NAME)["b"], Activity::Cold);
         assert_eq!(world.store().count(NAME), 0);
     }
@@ -211,7 +216,7 @@ fn the_id_of_the_backup_before_a_clear_does_not_clear_another_collection() {
         create_with_tenants(world.store(), 20, 1);
         if is_published {
             fail_once_published(&world, "a");
-            world.run(clear).with(12);
+            world.run(clear).exits(Exit::Unauthorised);
             world.sandbox.faults().clear();
         } else {
             world.run_killed(
@@ -224,7 +229,12 @@ fn the_id_of_the_backup_before_a_clear_does_not_clear_another_collection() {
         support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
         create_with_tenants(world.store(), 20, 2);
         let ended = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
-        assert!(ended.with(8).stderr.contains("see and confirm the plan"));
+        assert!(
+            ended
+                .exits(Exit::Mismatch)
+                .stderr
+                .contains("see and confirm the plan")
+        );
         assert_eq!(world.store().count(NAME), 20);
     }
 }
@@ -236,8 +246,8 @@ fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
     create_with_tenants(world.store(), 20, 1);
     world.store().set_activity(NAME, "a", Activity::Cold);
     let task = "col backup Article -o b --activate-tenants --checkpoint c --run-id one --partition";
-    world.run(&format!("{task} 0/2")).with(0);
-    let archive = world.run(&format!("{task} 1/2")).with(0).path();
+    world.run(&format!("{task} 0/2")).succeeds();
+    let archive = world.run(&format!("{task} 1/2")).succeeds().path();
     let verdict = elysiactl::archive::verify(&world.path().join(archive));
     assert_eq!(verdict.unwrap().object_count, 20);
     assert!(
@@ -256,7 +266,7 @@ fn a_share_does_not_write_to_a_collection_of_somebody_else() {
     create_with_tenants(world.store(), 20, 1);
     let archive = world
         .run("col backup Article -o b --activate-tenants")
-        .with(0)
+        .succeeds()
         .path();
     let delete = || support::send(world.sandbox.addr(), "DELETE", "/v1/schema/Article", "");
     delete();
@@ -264,11 +274,11 @@ fn a_share_does_not_write_to_a_collection_of_somebody_else() {
         "col restore {} --checkpoint c --run-id one --partition",
         archive.display()
     );
-    world.run(&format!("{task} 0/2")).with(0);
+    world.run(&format!("{task} 0/2")).succeeds();
     delete();
     create_with_tenants(world.store(), 6, 2);
     let foreign = world.store().dump(NAME);
-    let ended = world.run(&format!("{task} 1/2")).with(8);
+    let ended = world.run(&format!("{task} 1/2")).exits(Exit::Mismatch);
     assert!(
         ended.stderr.contains("do not belong to the job"),
         "{ended:#?}"
@@ -284,7 +294,7 @@ fn a_cancellation_and_a_restart_deactivate_the_tenants_that_a_replace_has_create
         create_with_tenants(world.store(), 20, 1);
         let archive = world
             .run("col backup Article -o b --activate-tenants")
-            .with(0)
+            .succeeds()
             .path();
         world.store().remove_tenant(NAME, "b");
         let replace = format!("col restore {} --replace --force", archive.display());
@@ -297,7 +307,7 @@ fn a_cancellation_and_a_restart_deactivate_the_tenants_that_a_replace_has_create
             } else {
                 replace + " --restart"
             })
-            .with(0);
+            .succeeds();
         assert_eq!(
             Vec::from_iter(world.store().tenants(NAME).into_values()),
             [Activity::Hot, Activity::Cold]
@@ -316,7 +326,7 @@ fn a_cancellation_after_the_switch_of_a_move_deactivates_tenants_as_in_the_sourc
     world.run_killed(copy, 1, ("PUT", "/v1/aliases"), Moment::After);
     world
         .run(&format!("jobs cancel {}", world.unfinished().unwrap()))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().tenants("Copy"), world.store().tenants(NAME));
 }
 
@@ -325,7 +335,7 @@ fn a_merge_keeps_an_object_that_was_created_while_its_node_was_down() {
     let cluster = cluster();
     let id = sample_id(NAME, 1, 0);
     let world = World::over(Settings::default(), cluster.node(3));
-    let archive = world.run("col backup Article -o b").with(0).path();
+    let archive = world.run("col backup Article -o b").succeeds().path();
     let mut later = (*cluster.object(NAME, "", id).unwrap()).clone();
     cluster.put(NAME, "", id, None);
     cluster.advance_clock(Duration::from_mins(2));
@@ -338,7 +348,7 @@ fn a_merge_keeps_an_object_that_was_created_while_its_node_was_down() {
         "col restore {} --merge --on-conflict newer --force",
         archive.display()
     );
-    world.run(&merge).with(0);
+    world.run(&merge).succeeds();
     assert!(
         cluster
             .object(NAME, "", id)
@@ -358,17 +368,17 @@ fn an_insertion_and_a_deletion_do_not_hide_an_object_that_a_replica_lacks() {
     world.at_request(1, page, move || store.fill(NAME, 1, 4, 3));
     world.at_request(2, page, move || cluster.put(NAME, "", deleted, None));
     let ended = world.run("col backup Article -o b --batch-size 50 --retry-for 1ms");
-    assert!(ended.with(5).stderr.contains("is stale"));
+    assert!(ended.exits(Exit::Exhausted).stderr.contains("is stale"));
 }
 
 #[test]
 fn one_lost_reply_of_a_node_does_not_make_a_comparison_incomplete() {
     let (nodes, flags) = nodes_of(&cluster());
-    let archive = nodes[0].run("col backup Article -o b").with(0).path();
+    let archive = nodes[0].run("col backup Article -o b").succeeds().path();
     let lost = Rule::new("GET", "/v1/objects?", When::Nth(1..=1), Fault::ResetAfter);
     let rule = nodes[2].sandbox.faults().add(lost);
     let words = format!("col verify {} --live Article {flags}", archive.display());
-    nodes[0].run(&words).with(0);
+    nodes[0].run(&words).succeeds();
     assert_eq!(nodes[2].sandbox.faults().struck(rule), 1);
 }
 
@@ -383,7 +393,7 @@ fn a_clear_by_id_that_resumes_in_its_last_stage_keeps_the_objects_of_a_new_colle
     create_with_tenants(world.store(), 20, 2);
     world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-        .with(3);
+        .exits(Exit::Incomplete);
     assert_eq!(world.store().count(NAME), 20);
 }
 
@@ -395,7 +405,7 @@ fn a_missed_object_that_is_rewritten_before_the_second_listing_leaves_the_backup
     world.at_request(2, page, move || cluster.fill(NAME, 1, 4, 2));
     let ended = world
         .run("col backup Article -o b --batch-size 50 --retry-for 1ms")
-        .with(0);
+        .succeeds();
     assert!(ended.stderr.contains("replicas: unproven"), "{ended:#?}");
 }
 
@@ -421,7 +431,12 @@ fn an_activated_tenant_of_another_collection_does_not_identify_the_source() {
             }
         });
         let ended = world.run(&format!("col {command} --activate-tenants --workers 1"));
-        assert!(ended.with(8).stderr.contains("cannot be identified"));
+        assert!(
+            ended
+                .exits(Exit::Mismatch)
+                .stderr
+                .contains("cannot be identified")
+        );
         assert_eq!(world.archives("b"), [""; 0]);
     }
 }
@@ -436,7 +451,7 @@ fn a_resumed_blocked_backup_is_proven_although_the_count_is_too_high() {
     let backup = format!("col backup Article -o b --block-writes --batch-size 3 --resume {flags}");
     let page = ("GET", "/v1/objects?class=Article&limit=3");
     world.run_killed(&backup, 2, page, Moment::Before);
-    let ended = world.run(&backup).with(0);
+    let ended = world.run(&backup).succeeds();
     assert!(!ended.stderr.contains("read again"), "{ended:#?}");
     let verdict = elysiactl::archive::verify(&world.path().join(ended.path()));
     assert_eq!(verdict.unwrap().object_count, 8);
@@ -444,14 +459,14 @@ fn a_resumed_blocked_backup_is_proven_although_the_count_is_too_high() {
 
 #[test]
 fn a_property_that_is_added_during_a_block_is_named() {
-    let world = World::with(20);
+    let world = World::with_objects(20);
     let address = world.sandbox.addr();
     let backup = "col backup Article -o b --block-writes --batch-size 7";
     let running = world.start_held(backup, 1, ("GET", "/v1/objects?class=Article&limit=7"));
     let property = json!({"name": "late", "dataType": ["text"]}).to_string();
     support::send(address, "POST", "/v1/schema/Article/properties", &property);
     world.sandbox.faults().clear();
-    let ended = running.wait().with(3);
+    let ended = running.wait().exits(Exit::Incomplete);
     assert!(ended.stderr.contains("without an index: property `late`"));
 }
 
@@ -470,6 +485,6 @@ fn missed_deletions_in_an_activated_tenant_do_not_make_a_copy_incomplete() {
     let (nodes, flags) = nodes_of(&cluster);
     nodes[0]
         .run(&format!("col copy Article Copy --activate-tenants {flags}"))
-        .with(0);
+        .succeeds();
     assert_eq!(cluster.dump("Copy"), cluster.dump(NAME));
 }

@@ -74,9 +74,12 @@ impl Sites {
         sites.forward_requests();
         sites.set_access("write");
         if setup.is_encrypted {
-            let public = sites.run(Site::Main, "key new backup.key").with(0).stdout;
+            let public = sites
+                .run(Site::Main, "key new backup.key")
+                .succeeds()
+                .stdout;
             std::fs::write(sites.main.at("backup.pub"), public).unwrap();
-            sites.run(Site::Main, "key new index.key").with(0);
+            sites.run(Site::Main, "key new index.key").succeeds();
         }
         sites
     }

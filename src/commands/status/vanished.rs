@@ -154,7 +154,6 @@ impl StatusContext<'_> {
             join_first_few_names(&collections)
         );
 
-
         let is_plain = is_in_last && reported.is_empty() && self.is_server_as_archived();
         let mut flags = TenantRestore::flags_for_merging_restore();
         flags.retain(|it| !is_plain || *it != Flag::ForceSchema);

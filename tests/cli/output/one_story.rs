@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, Pty, World, schema, start};
+use support::program::{Ended, Exit, Moment, Pty, World, schema, start};
 
 const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=10");
@@ -18,7 +18,7 @@ fn typed(world: &World, words: &str) -> Ended {
 
 /// A world with an unfinished backup into `adhoc`, and the id of its job.
 fn interrupted() -> (World, String) {
-    let world = World::with(50);
+    let world = World::with_objects(50);
     world.run_killed(SLOW_BACKUP, 3, PAGES, Moment::Before);
     let job = world.unfinished().unwrap();
     (world, job)
@@ -58,39 +58,39 @@ fn results(summary: &Value, members: &[&str]) -> Value {
 #[test]
 fn at_a_terminal_the_only_job_needs_no_id() {
     let (world, job) = interrupted();
-    world.run("jobs resume").with(2);
+    world.run("jobs resume").exits(Exit::Usage);
     for words in [
         "jobs resume --json",
         "jobs resume --restart",
         "jobs show --json",
     ] {
-        typed(&world, words).with(2);
+        typed(&world, words).exits(Exit::Usage);
     }
     assert!(
         typed(&world, "jobs show")
-            .with(0)
+            .succeeds()
             .stdout
             .contains("unfinished")
     );
-    let said = typed(&world, "jobs resume --workers 2").with(0).stderr;
+    let said = typed(&world, "jobs resume --workers 2").succeeds().stderr;
     assert!(
         said.starts_with(&format!("note: continuing job {job}")),
         "{said}"
     );
     assert_eq!(world.archives("adhoc").len(), 1);
-    world.run("jobs show").with(2);
-    let shown = typed(&world, "jobs show").with(0).stdout;
+    world.run("jobs show").exits(Exit::Usage);
+    let shown = typed(&world, "jobs show").succeeds().stdout;
     assert!(shown.contains(&job) && shown.contains("done"), "{shown}");
 }
 
 #[test]
 fn a_clear_is_resumed_only_by_its_id() {
-    let world = World::with(50);
+    let world = World::with_objects(50);
     let clear = "col clear Article --force --method by-id --batch-size 10 --workers 1";
     world.run_killed(clear, 2, ("DELETE", WRITES.1), Moment::Before);
     let job = world.unfinished().unwrap();
     let left = world.store().count("Article");
-    let said = typed(&world, "jobs resume").with(2).stderr;
+    let said = typed(&world, "jobs resume").exits(Exit::Usage).stderr;
     assert!(
         said.contains(&format!("jobs resume {job}")) && said.contains("deletes objects"),
         "{said}"
@@ -101,34 +101,37 @@ fn a_clear_is_resumed_only_by_its_id() {
 #[test]
 fn a_backup_names_the_unfinished_one_that_it_leaves() {
     let (world, job) = interrupted();
-    let said = world.run("col backup --all --resume").with(0).stderr;
+    let said = world.run("col backup --all --resume").succeeds().stderr;
     assert!(
         said.contains("adhoc` is still unfinished") && said.contains(&format!("jobs resume {job}")),
         "{said}"
     );
-    let said = world.run(&format!("{SLOW_BACKUP} --resume")).with(0).stderr;
+    let said = world
+        .run(&format!("{SLOW_BACKUP} --resume"))
+        .succeeds()
+        .stderr;
     assert!(!said.contains("unfinished"), "{said}");
 }
 
 #[test]
 fn a_hint_names_the_state_folder_only_if_somebody_has_chosen_it() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let mut command = world.command("jobs show ffffffff");
     command.env_remove("XDG_STATE_HOME");
-    let said = start(command).wait().with(10).stderr;
+    let said = start(command).wait().exits(Exit::NotFound).stderr;
     assert!(said.contains("`elysiactl jobs ls`"), "{said}");
-    let said = world.run("jobs show ffffffff").with(10).stderr;
+    let said = world.run("jobs show ffffffff").exits(Exit::NotFound).stderr;
     assert!(said.contains("`elysiactl jobs ls --state-dir "), "{said}");
 }
 
 #[test]
 fn every_view_of_a_restore_names_its_target_and_the_log_has_the_outage_and_the_result() {
-    let world = World::with(20);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(20);
+    world.run("col backup Article").succeeds();
     let rule = Rule::new(WRITES.0, WRITES.1, When::Nth(1..=3), Fault::ResetBefore);
     world.sandbox.faults().add(rule);
     let restore = "col restore latest --name Night --verify --log-file log --report html -v";
-    let said = world.run(restore).with(0).stderr;
+    let said = world.run(restore).succeeds().stderr;
     let log = std::fs::read_to_string(world.at("log")).unwrap();
     let job = job_of_restore(&world);
     let report =
@@ -146,7 +149,7 @@ fn every_view_of_a_restore_names_its_target_and_the_log_has_the_outage_and_the_r
             .expect(&said);
         assert!(log.contains(&format!("{label}{}", line.1)), "{label}{log}");
     }
-    let shown = world.run(&format!("jobs show {job}")).with(0).stdout;
+    let shown = world.run(&format!("jobs show {job}")).succeeds().stdout;
     let names = Vec::from_iter(shown.lines().map(|it| it.split("  ").next().unwrap()));
     assert_eq!(
         names[..5],
@@ -160,20 +163,20 @@ fn every_view_of_a_restore_names_its_target_and_the_log_has_the_outage_and_the_r
 
 #[test]
 fn jobs_are_listed_by_their_own_noun_and_show_only_unusual_settings() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world
         .run("col backup Article --skip-vectors --workers 2")
-        .with(0);
+        .succeeds();
     let shown = world
         .run(&format!("jobs show {}", world.jobs()[0].job))
-        .with(0)
+        .succeeds()
         .stdout;
     assert!(
         shown.contains("\nvectors ") && shown.contains("\nworkers ") && !shown.contains("conflict"),
         "{shown}"
     );
-    world.run("col rm Article --force").with(0);
-    let listed = world.run("jobs ls").with(0).stdout;
+    world.run("col rm Article --force").succeeds();
+    let listed = world.run("jobs ls").succeeds().stdout;
     let row = listed
         .lines()
         .find(|it| it.contains(" deletion "))
@@ -188,7 +191,7 @@ fn jobs_are_listed_by_their_own_noun_and_show_only_unusual_settings() {
 
 #[test]
 fn a_single_lost_connection_is_no_news() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let rule = Rule::new(
         "GET",
         "/v1/schema/Article/shards",
@@ -196,7 +199,7 @@ fn a_single_lost_connection_is_no_news() {
         Fault::ResetBefore,
     );
     let rule = world.sandbox.faults().add(rule);
-    let said = world.run("col backup Article").with(0).stderr;
+    let said = world.run("col backup Article").succeeds().stderr;
     assert_eq!(world.sandbox.faults().struck(rule), 1);
     assert!(
         said.contains("Z done: ") && said.lines().count() == 1,
@@ -206,7 +209,7 @@ fn a_single_lost_connection_is_no_news() {
 
 #[test]
 fn objects_of_inactive_tenants_are_not_counted_as_none() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     add_sleeping_shop(&world);
     std::fs::write(
         world.at("flat.json"),
@@ -218,7 +221,7 @@ fn objects_of_inactive_tenants_are_not_counted_as_none() {
         "col backup Shop --activate-tenants",
         "col clear Shop --with-inactive",
     ] {
-        let plan = world.run(&format!("{words} --dry-run")).with(0).stdout;
+        let plan = world.run(&format!("{words} --dry-run")).succeeds().stdout;
         let line = plan
             .lines()
             .find(|it| it.starts_with("  objects  "))
@@ -232,21 +235,25 @@ fn objects_of_inactive_tenants_are_not_counted_as_none() {
 
 #[test]
 fn a_tenant_that_gets_a_new_name_is_created_active() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     add_sleeping_shop(&world);
-    world.run("col backup Shop --activate-tenants").with(0);
+    world.run("col backup Shop --activate-tenants").succeeds();
     world
         .run("col restore latest --tenant north --tenant-for-all arctic --merge --force")
-        .with(0);
+        .succeeds();
     let states = Vec::from_iter(world.store().tenants("Shop").into_values());
     assert_eq!(states, [Activity::Hot, Activity::Cold]);
 }
 
 #[test]
 fn the_summary_has_every_collection_and_a_failed_run_is_nowhere_unfinished() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     add_sleeping_shop(&world);
-    let summary = summary(&world.run("col backup --all --verify --json").with(6));
+    let summary = summary(
+        &world
+            .run("col backup --all --verify --json")
+            .exits(Exit::SourceRefused),
+    );
     assert_eq!(
         results(
             &summary,
@@ -265,12 +272,12 @@ fn the_summary_has_every_collection_and_a_failed_run_is_nowhere_unfinished() {
     assert_eq!(refused["error"]["message"], summary["error"]["message"]);
     assert_eq!(summary["jobs"].as_array().unwrap().len(), 1);
     let run = summary["run"].as_str().unwrap();
-    assert!(world.run("jobs ls").with(0).stdout.contains(run));
+    assert!(world.run("jobs ls").succeeds().stdout.contains(run));
 
     assert!(
         !world
             .run("jobs ls --unfinished")
-            .with(0)
+            .succeeds()
             .stdout
             .contains(run)
     );
@@ -278,7 +285,7 @@ fn the_summary_has_every_collection_and_a_failed_run_is_nowhere_unfinished() {
     assert!(
         world
             .run("jobs resume")
-            .with(2)
+            .exits(Exit::Usage)
             .stderr
             .contains("no unfinished job")
     );
@@ -286,12 +293,12 @@ fn the_summary_has_every_collection_and_a_failed_run_is_nowhere_unfinished() {
 
 #[test]
 fn the_summary_has_collections_that_were_not_reached_and_those_of_one_restore() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     add_sleeping_shop(&world);
     let stopped = summary(
         &world
             .run("col backup Shop Article --fail-fast --json")
-            .with(6),
+            .exits(Exit::SourceRefused),
     );
     assert_eq!(
         results(&stopped, &["collection", "exit_code"]),
@@ -300,7 +307,7 @@ fn the_summary_has_collections_that_were_not_reached_and_those_of_one_restore() 
 
     world.run("col backup --all --skip-inactive");
     let restore = "col restore --latest Article,Shop --name-suffix 2 --verify --json";
-    let restored = summary(&world.run(restore).with(3));
+    let restored = summary(&world.run(restore).exits(Exit::Incomplete));
     assert_eq!(
         results(&restored, &["collection", "exit_code"]),
         json!([["Article2", 0], ["Shop2", 3]])
@@ -322,7 +329,7 @@ fn the_hint_for_a_missing_key_names_a_place_that_is_read() {
     assert!(
         world
             .run("col ls")
-            .with(12)
+            .exits(Exit::Unauthorised)
             .stderr
             .contains("or WEAVIATE_API_KEY")
     );
@@ -341,7 +348,7 @@ fn the_hint_for_a_missing_key_names_a_place_that_is_read() {
             .env("WEAVIATE_API_KEY", "s3cret");
         start(command).wait()
     };
-    let said = run(&profile).with(12).stderr;
+    let said = run(&profile).exits(Exit::Unauthorised).stderr;
     assert!(
         said.ends_with(
             "hint: no key was sent; set `api_key_file` in profile `default` to a file with a valid key\n"
@@ -349,26 +356,26 @@ fn the_hint_for_a_missing_key_names_a_place_that_is_read() {
         "{said}"
     );
     std::fs::write(world.at("key"), "s3cret").unwrap();
-    run(&format!("{profile}api_key_file = '{}'\n", world.at("key"))).with(0);
+    run(&format!("{profile}api_key_file = '{}'\n", world.at("key"))).succeeds();
 }
 
 #[test]
 fn latest_is_in_the_usual_folder_for_every_command_that_takes_only_archives() {
-    let world = World::with(1);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(1);
+    world.run("col backup Article").succeeds();
     for words in [
         "col verify latest",
         "col create latest:Article --name Empty",
         "col restore latest --name Copy",
     ] {
-        world.run(words).with(0);
+        world.run(words).succeeds();
     }
 }
 
 #[test]
 fn words_of_other_programs_get_a_hint() {
     support::budget::raise_to(14);
-    let world = World::with(1);
+    let world = World::with_objects(1);
     for (words, hint) in [
         ("col ls -o json", "pass --json"),
         ("health --host localhost", "--url http://"),
@@ -384,13 +391,13 @@ fn words_of_other_programs_get_a_hint() {
         ("tenants ls", "`elysiactl col show <NAME>`"),
         ("col restore --as New", "--name sets"),
     ] {
-        let said = world.run(words).with(2).stderr;
+        let said = world.run(words).exits(Exit::Usage).stderr;
         assert!(said.contains(hint), "{said}");
     }
     assert!(
         world
             .run("col backup Article -o json")
-            .with(0)
+            .succeeds()
             .stderr
             .contains("pass --json")
     );
@@ -398,8 +405,8 @@ fn words_of_other_programs_get_a_hint() {
 
 #[test]
 fn a_changed_object_is_a_sentence_in_the_result_and_in_jobs_show() {
-    let world = World::with(12);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(12);
+    world.run("col backup Article").succeeds();
     let store = world.store().clone();
     let id = world.store().dump("Article")[0].id;
     let other = store.object("Article", "", store.dump("Article")[1].id);
@@ -409,10 +416,10 @@ fn a_changed_object_is_a_sentence_in_the_result_and_in_jobs_show() {
     });
     let said = world
         .run("col restore latest --name Copy --verify --batch-size 2 --workers 1")
-        .with(13)
+        .exits(Exit::Difference)
         .stderr;
     let job = job_of_restore(&world);
-    let shown = world.run(&format!("jobs show {job}")).with(0).stdout;
+    let shown = world.run(&format!("jobs show {job}")).succeeds().stdout;
     let sentence = format!("object {id} differs between the archive and the collection: `");
     assert!(
         said.contains(&sentence) && shown.contains(&sentence),
@@ -422,16 +429,16 @@ fn a_changed_object_is_a_sentence_in_the_result_and_in_jobs_show() {
 
 #[test]
 fn status_says_when_lost_objects_are_back_and_its_first_commands_end_the_alarm() {
-    let world = World::with(6);
-    let before = world.run("col backup Article --verify").with(0).path();
+    let world = World::with_objects(6);
+    let before = world.run("col backup Article --verify").succeeds().path();
     world
         .run("col clear Article --method by-id --force")
-        .with(0);
-    world.run("col backup Article --verify").with(0);
+        .succeeds();
+    world.run("col backup Article --verify").succeeds();
     world
         .run(&format!("col restore {} --merge --force", before.display()))
-        .with(0);
-    let said = world.run("status").with(13).stdout;
+        .succeeds();
+    let said = world.run("status").exits(Exit::Difference).stdout;
     assert!(
         said.lines()
             .next()
@@ -444,18 +451,18 @@ fn status_says_when_lost_objects_are_back_and_its_first_commands_end_the_alarm()
         .split('`')
         .filter_map(|it| it.strip_prefix("elysiactl "))
     {
-        world.run(command).with(0);
+        world.run(command).succeeds();
     }
-    world.run("status").with(0);
+    world.run("status").succeeds();
 }
 
 #[test]
 fn the_summary_of_a_repeated_restore_has_the_collections_that_it_skips() {
-    let world = World::with(3);
-    world.run("col backup --all").with(0);
-    world.run("col rm Article --force").with(0);
+    let world = World::with_objects(3);
+    world.run("col backup --all").succeeds();
+    world.run("col rm Article --force").succeeds();
     let [first, second] =
-        [(); 2].map(|()| summary(&world.run("col restore --all --resume --json").with(0)));
+        [(); 2].map(|()| summary(&world.run("col restore --all --resume --json").succeeds()));
     let members = ["collection", "exit_code", "job"];
     assert_eq!(
         results(&second, &members),
@@ -465,8 +472,8 @@ fn the_summary_of_a_repeated_restore_has_the_collections_that_it_skips() {
 
 #[test]
 fn a_restore_that_was_resumed_by_its_id_names_the_command_that_starts_it_over() {
-    let world = World::with(50);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(50);
+    world.run("col backup Article").succeeds();
     let restore = "col restore latest --name Night --batch-size 10 --workers 1";
     world.run_killed(restore, 4, WRITES, Moment::Before);
     let job = world.unfinished().unwrap();
@@ -478,9 +485,12 @@ fn a_restore_that_was_resumed_by_its_id_names_the_command_that_starts_it_over() 
     std::fs::write(folder.join("state.json"), state.to_string()).unwrap();
     std::fs::remove_dir_all(folder.join("journal")).unwrap();
     let restart = format!("jobs resume {job} --restart");
-    let said = world.run(&format!("jobs resume {job}")).with(9).stderr;
+    let said = world
+        .run(&format!("jobs resume {job}"))
+        .exits(Exit::JournalDamaged)
+        .stderr;
     let hint = format!("start over with `elysiactl {restart}");
     assert!(said.contains(&hint), "{said}");
-    world.run(&format!("{restart} --force")).with(0);
+    world.run(&format!("{restart} --force")).succeeds();
     assert_eq!(world.store().count("Night"), 50);
 }

@@ -6,7 +6,7 @@ mod vectors;
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 use uuid::Uuid;
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -53,8 +53,8 @@ fn world(mut schema: Value, mut objects: Value) -> World {
         "old.json",
         &json!({"schema": schema, "objects": objects}),
     );
-    world.run("col restore old.json").with(0);
-    world.run("col backup Old -o out").with(0);
+    world.run("col restore old.json").succeeds();
+    world.run("col backup Old -o out").succeeds();
     world
 }
 
@@ -68,14 +68,14 @@ fn patched(world: &World, words: &str, patch: &Value) -> Ended {
 
 /// Requires that the dry run and the real run end with this code and these words, and send no write.
 #[track_caller]
-fn refused(world: &World, words: &str, patch: &Value, code: i32, said: &str) -> Ended {
+fn refused(world: &World, words: &str, patch: &Value, code: Exit, said: &str) -> Ended {
     patched(world, &format!("{words} --dry-run"), patch)
-        .with(code)
+        .exits(code)
         .assert_has(said);
     let before = world.writes();
     let ended = world
         .run(&format!("{words} --schema-patch patch.json"))
-        .with(code);
+        .exits(code);
     ended.assert_has(said);
     assert_eq!(world.writes(), before);
     assert_eq!(world.unfinished(), None);

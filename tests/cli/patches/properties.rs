@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{
     BATCH, VERBS, defined, id, patch_after, patched, property, put, refused, values, world, write,
@@ -49,7 +49,7 @@ fn values_get_their_new_types_from_a_list_and_by_name() {
                     &format!("{verb} --verify --transport {transport}"),
                     &patch,
                 )
-                .with(0);
+                .succeeds();
                 assert_eq!(values(&world, "New", "year"), json!([2021, 2022, 2023]));
                 assert_eq!(values(&world, "New", "bin"), json!(["41", "42", "43"]));
                 assert_eq!(values(&world, "New", "sown")[0], "2024-03-01T08:00:00Z");
@@ -67,11 +67,11 @@ fn a_patch_by_name_renames_drops_adds_and_keeps_the_rest() {
         "state": {"tokenization": "field"}, "bin": {"name": "drawer"}, "sown": null, "note": {"dataType": ["text"]},
     }});
     for verb in VERBS {
-        let plan = patched(&world, &format!("{verb} --dry-run --json"), &patch).with(0);
+        let plan = patched(&world, &format!("{verb} --dry-run --json"), &patch).succeeds();
         plan.assert_has(r#""dropped":"property `sown` is left out""#);
         plan.assert_has("`bin` is renamed to `drawer`");
         patched(&world, &format!("{verb} --verify"), &patch)
-            .with(0)
+            .succeeds()
             .assert_has("`sown` is left out");
         assert_eq!(
             world.store().dump("New")[0].properties,
@@ -87,11 +87,11 @@ fn a_patch_by_name_renames_drops_adds_and_keeps_the_rest() {
 
         // A selection speaks of the source.
         let words = format!("{verb} --verify --property bin --where bin>41");
-        patched(&world, &words, &patch).with(0);
+        patched(&world, &words, &patch).succeeds();
         assert_eq!(world.store().dump("New")[0].properties, r#"{"drawer":42}"#);
 
         let swap = json!({"properties": {"state": {"name": "bin"}, "bin": {"name": "state"}}});
-        patched(&world, &format!("{verb} --verify"), &swap).with(0);
+        patched(&world, &format!("{verb} --verify"), &swap).succeeds();
         assert_eq!(values(&world, "New", "state"), json!([41, 42, 43]));
     }
 }
@@ -114,7 +114,7 @@ fn nested_properties_and_references_change_by_name_too() {
     let patch =
         json!({"properties": {"places": {"nestedProperties": nested}, "next": {"name": "after"}}});
     for verb in VERBS {
-        patched(&world, &format!("{verb} --verify"), &patch).with(0);
+        patched(&world, &format!("{verb} --verify"), &patch).succeeds();
         assert_eq!(
             values(&world, "New", "places"),
             json!([[{"plot": "a", "row": 7}]])
@@ -124,7 +124,13 @@ fn nested_properties_and_references_change_by_name_too() {
     }
     for verb in &VERBS[..2] {
         let patch = json!({"properties": {"next": {"dataType": ["text"]}}});
-        refused(&world, verb, &patch, 14, "a reference is not a value");
+        refused(
+            &world,
+            verb,
+            &patch,
+            Exit::Incompatible,
+            "a reference is not a value",
+        );
     }
 }
 
@@ -133,9 +139,10 @@ fn nested_properties_and_references_change_by_name_too() {
 fn a_value_that_does_not_fit_costs_its_object_and_is_named() {
     let world = seeds_of(["2021", "n/a", "2023"]);
     for verb in VERBS {
-        let ended = patched(&world, &format!("{verb} --dry-run"), &year_and_drawer()).with(0);
+        let ended = patched(&world, &format!("{verb} --dry-run"), &year_and_drawer()).succeeds();
         ended.assert_has("objects will be rejected");
-        let ended = patched(&world, &format!("{verb} --verify"), &year_and_drawer()).with(3);
+        let ended = patched(&world, &format!("{verb} --verify"), &year_and_drawer())
+            .exits(Exit::Incomplete);
         ended.assert_has(&format!(
             "{}: property `year` cannot become int: `n/a` is not a number",
             id(2)
@@ -143,7 +150,13 @@ fn a_value_that_does_not_fit_costs_its_object_and_is_named() {
         ended.assert_has("correct the values, or give the property a type");
         assert_eq!(values(&world, "New", "year"), json!([2021, 2023]));
         let patch = json!({"properties": {"state": {"dataType": ["int"]}}});
-        refused(&world, verb, &patch, 14, "`dry` is not a number");
+        refused(
+            &world,
+            verb,
+            &patch,
+            Exit::Incompatible,
+            "`dry` is not a number",
+        );
     }
 }
 
@@ -153,8 +166,14 @@ fn a_day_becomes_a_date_only_with_the_flag_that_the_error_names() {
     let world = seeds_of(["2021-01-02"; 3]);
     let patch = json!({"properties": {"year": {"dataType": ["date"]}}});
     for verb in VERBS {
-        refused(&world, verb, &patch, 14, "pass --coerce-dates");
-        patched(&world, &format!("{verb} --coerce-dates --verify"), &patch).with(0);
+        refused(
+            &world,
+            verb,
+            &patch,
+            Exit::Incompatible,
+            "pass --coerce-dates",
+        );
+        patched(&world, &format!("{verb} --coerce-dates --verify"), &patch).succeeds();
         assert_eq!(values(&world, "New", "year")[2], "2021-01-02T00:00:00Z");
     }
 }
@@ -170,7 +189,7 @@ fn a_list_that_omits_properties_is_refused_with_a_patch_that_works() {
             &world,
             verb,
             &patch,
-            14,
+            Exit::Incompatible,
             "a list in a patch replaces the whole list",
         );
         patched(
@@ -178,7 +197,7 @@ fn a_list_that_omits_properties_is_refused_with_a_patch_that_works() {
             &format!("{verb} --verify"),
             &patch_after(&ended, "by name: "),
         )
-        .with(0);
+        .succeeds();
         assert_eq!(
             values(&world, "New", "year"),
             json!(["2021", "2022", "2023"])
@@ -194,13 +213,13 @@ fn a_list_with_a_new_name_is_refused_with_the_patch_that_renames() {
     let mut patch = list(["text", "text", "int", "text"]);
     patch["properties"][2]["name"] = json!("drawer");
     for verb in VERBS {
-        let ended = refused(&world, verb, &patch, 14, "renames `bin`");
+        let ended = refused(&world, verb, &patch, Exit::Incompatible, "renames `bin`");
         patched(
             &world,
             &format!("{verb} --verify"),
             &patch_after(&ended, "by name: "),
         )
-        .with(0);
+        .succeeds();
         assert_eq!(values(&world, "New", "drawer"), json!([41, 42, 43]));
     }
 }
@@ -216,7 +235,7 @@ fn a_list_may_omit_a_property_without_values() {
             verb,
             &json!({"properties": [property("used", "text")]}),
         )
-        .with(0);
+        .succeeds();
         assert_eq!(defined(&world, "unused"), Value::Null);
     }
 }
@@ -225,17 +244,18 @@ fn a_list_may_omit_a_property_without_values() {
 #[ignore = "thorough"]
 fn the_saved_definition_of_the_source_is_a_patch() {
     let world = seeds();
-    let mut saved: Value = serde_json::from_str(&world.run("col show Old").with(0).stdout).unwrap();
+    let mut saved: Value =
+        serde_json::from_str(&world.run("col show Old").succeeds().stdout).unwrap();
     saved["properties"][0]["tokenization"] = json!("field");
     for verb in VERBS {
-        patched(&world, &format!("{verb} --verify"), &saved).with(0);
+        patched(&world, &format!("{verb} --verify"), &saved).succeeds();
         assert_eq!(defined(&world, "state")["tokenization"], "field");
         assert_eq!(world.store().dump("New"), world.store().dump("Old"));
         refused(
             &world,
             verb,
             &json!({"class": "Third"}),
-            2,
+            Exit::Usage,
             "remove `class`",
         );
     }
@@ -279,7 +299,13 @@ fn mistakes_in_a_patch_are_refused_before_any_write() {
         ),
     ] {
         for verb in &VERBS[..2] {
-            refused(&world, verb, &json!({"properties": properties}), 2, said);
+            refused(
+                &world,
+                verb,
+                &json!({"properties": properties}),
+                Exit::Usage,
+                said,
+            );
         }
     }
 }
@@ -304,7 +330,7 @@ fn mistakes_beside_the_properties_are_refused_before_any_write() {
             "gives it no `vectorizer`",
         ),
     ] {
-        refused(&world, VERBS[0], &patch, 2, said);
+        refused(&world, VERBS[0], &patch, Exit::Usage, said);
     }
 }
 
@@ -314,7 +340,7 @@ fn a_new_property_with_almost_the_name_of_an_old_one_gets_a_warning() {
     for verb in &VERBS[..2] {
         let patch =
             json!({"properties": {"yaer": {"dataType": ["int"]}, "note": {"dataType": ["text"]}}});
-        let ended = patched(&world, verb, &patch).with(0);
+        let ended = patched(&world, verb, &patch).succeeds();
         ended.assert_has("adds an empty property `yaer` and leaves `year` as it is");
         assert!(!ended.stderr.contains("`note`"), "{ended:#?}");
     }
@@ -328,11 +354,11 @@ fn references_that_a_merge_does_not_write_are_no_difference() {
         json!({"properties": [property("title", "text"), property("next", "Old")]}),
         json!([{"properties": {"title": "one", "next": next}}]),
     );
-    world.run(VERBS[0]).with(0);
+    world.run(VERBS[0]).succeeds();
     write(&world, "patch.json", &json!({"properties": {"next": null}}));
     for verb in &VERBS[..2] {
         let flags = "--schema-patch patch.json --merge --force-schema --force --verify";
-        world.run(&format!("{verb} {flags}")).with(0);
+        world.run(&format!("{verb} {flags}")).succeeds();
         assert!(values(&world, "New", "next")[0].is_array());
     }
 }
@@ -342,7 +368,7 @@ fn references_that_a_merge_does_not_write_are_no_difference() {
 fn a_resumed_job_converts_as_it_began() {
     let world = seeds();
     for verb in VERBS {
-        patched(&world, &format!("{verb} --dry-run"), &year_and_drawer()).with(0);
+        patched(&world, &format!("{verb} --dry-run"), &year_and_drawer()).succeeds();
         let words = format!("{verb} --schema-patch patch.json --batch-size 1 --workers 1 --verify");
         assert!(
             world
@@ -355,10 +381,12 @@ fn a_resumed_job_converts_as_it_began() {
             "patch.json",
             &json!({"properties": {"bin": {"name": "box"}}}),
         );
-        world.run(&format!("{words} --resume")).with(8);
+        world
+            .run(&format!("{words} --resume"))
+            .exits(Exit::Mismatch);
         world
             .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-            .with(0);
+            .succeeds();
         assert_eq!(values(&world, "New", "drawer"), json!([41, 42, 43]));
         assert_eq!(values(&world, "New", "year"), json!([2021, 2022, 2023]));
     }
@@ -373,15 +401,15 @@ fn numbered(number: u128, mut object: Value) -> Value {
 #[ignore = "thorough"]
 fn a_merge_with_the_same_patch_brings_an_object_that_was_corrected() {
     let world = seeds_of(["2021", "n/a", "2023"]);
-    patched(&world, VERBS[0], &year_and_drawer()).with(3);
+    patched(&world, VERBS[0], &year_and_drawer()).exits(Exit::Incomplete);
     put(world.sandbox.addr(), numbered(2, seed("wet", "2022", 42)));
-    world.run("col backup Old -o later").with(0);
+    world.run("col backup Old -o later").succeeds();
     for verb in [VERBS[0], &VERBS[1].replace("out", "later")] {
         world
             .run(&format!(
                 "{verb} --schema-patch patch.json --merge --force --verify"
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(values(&world, "New", "year"), json!([2021, 2022, 2023]));
         assert_eq!(values(&world, "New", "drawer"), json!([41, 42, 43]));
         world.store().put("New", "", id(2), None);
@@ -391,7 +419,10 @@ fn a_merge_with_the_same_patch_brings_an_object_that_was_corrected() {
 #[test]
 #[ignore = "thorough"]
 fn a_live_migration_converts_late_writes_and_keeps_its_alias_if_one_does_not_fit() {
-    for (year, code, aliased) in [("1999", 0, "New"), ("soon", 3, "Old")] {
+    for (year, code, aliased) in [
+        ("1999", Exit::Done, "New"),
+        ("soon", Exit::Incomplete, "Old"),
+    ] {
         let world = seeds();
         world.store().add_alias("Live", "Old");
         let store = world.store().clone();
@@ -403,9 +434,9 @@ fn a_live_migration_converts_late_writes_and_keeps_its_alias_if_one_does_not_fit
         put(address, numbered(1, seed("wet", year, 45)));
         put(address, numbered(4, seed("new", "2024", 44)));
         world.sandbox.faults().release();
-        let ended = running.wait().with(code);
+        let ended = running.wait().exits(code);
         assert_eq!(world.store().aliases()["Live"], aliased);
-        if code == 0 {
+        if code == Exit::Done {
             assert_eq!(
                 values(&world, "New", "year"),
                 json!([1999, 2022, 2023, 2024])
@@ -425,16 +456,16 @@ fn every_sync_converts_and_tries_a_rejected_object_again() {
     let sync = |code| {
         world
             .run("col copy Old New --sync --verify --schema-patch patch.json")
-            .with(code)
+            .exits(code)
     };
-    sync(0);
+    sync(Exit::Done);
     put(world.sandbox.addr(), numbered(2, seed("wet", "soon", 45)));
-    sync(3).assert_has("`soon` is not a number");
+    sync(Exit::Incomplete).assert_has("`soon` is not a number");
     put(world.sandbox.addr(), numbered(2, seed("wet", "1999", 45)));
-    sync(0);
+    sync(Exit::Done);
     assert_eq!(values(&world, "New", "year"), json!([2021, 1999, 2023]));
     assert_eq!(values(&world, "New", "drawer"), json!([41, 45, 43]));
     let before = world.sandbox.count(BATCH.0, BATCH.1);
-    sync(0);
+    sync(Exit::Done);
     assert_eq!(world.sandbox.count(BATCH.0, BATCH.1), before);
 }

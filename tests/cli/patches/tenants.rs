@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::Activity;
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{BATCH, VERBS, id, patched, property, put, refused, values, world, write};
 
@@ -48,7 +48,7 @@ fn crops(world: &World, collection: &str) -> String {
 fn one_tenant_becomes_a_collection_and_two_are_refused() {
     let world = plots();
     for verb in VERBS {
-        patched(&world, &format!("{verb} --tenant east --verify"), &single()).with(0);
+        patched(&world, &format!("{verb} --tenant east --verify"), &single()).succeeds();
         assert_eq!(crops(&world, "New"), ":leek :kale");
         assert_eq!(
             world.store().definition("New").unwrap()["multiTenancyConfig"]["enabled"],
@@ -58,7 +58,7 @@ fn one_tenant_becomes_a_collection_and_two_are_refused() {
             &world,
             verb,
             &single(),
-            14,
+            Exit::Incompatible,
             "name exactly one tenant with --tenant",
         );
         patched(
@@ -85,7 +85,7 @@ fn a_tenant_gets_another_name_and_the_others_stay_as_they_are() {
             .run(&format!(
                 "{words} --tenant east --tenant-for-all north --merge --force --verify"
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(
             crops(&world, "Old"),
             "above:bean east:leek east:kale north:leek north:kale west:corn"
@@ -94,14 +94,14 @@ fn a_tenant_gets_another_name_and_the_others_stay_as_they_are() {
     let world = plots();
     world
         .run("col copy Old New --tenant east --tenant-for-all west --verify")
-        .with(0);
+        .succeeds();
     world
         .run("col copy Old New --tenant west --tenant-for-all east --merge --force --verify")
-        .with(0);
+        .succeeds();
     assert_eq!(crops(&world, "New"), "east:corn west:leek west:kale");
     let ended = world.run("col copy Old Old --tenant east --tenant-for-all north --merge --force");
     ended
-        .with(2)
+        .exits(Exit::Usage)
         .assert_has("restore it with --tenant, --tenant-for-all and --merge");
 }
 
@@ -116,7 +116,7 @@ fn an_inactive_tenant_is_moved_also_after_a_kill_and_stays_inactive() {
             .signal
             .is_some()
     );
-    world.run(&format!("{words} --resume")).with(0);
+    world.run(&format!("{words} --resume")).succeeds();
     assert_eq!(crops(&world, "New"), "north:leek north:kale");
     assert_eq!(world.store().tenants("Old")["east"], Activity::Cold);
 }
@@ -133,6 +133,6 @@ fn a_live_migration_of_one_tenant_follows_its_changes_and_no_others() {
     put(world.sandbox.addr(), plant(5, "pea", "east"));
     put(world.sandbox.addr(), plant(6, "rye", "west"));
     world.sandbox.faults().release();
-    running.wait().with(0);
+    running.wait().succeeds();
     assert_eq!(crops(&world, "New"), ":kale :pea");
 }

@@ -7,7 +7,7 @@ use std::net::TcpListener;
 use elysiactl::sandbox::{ObjectFault, Settings};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::{
     COHERE, OLLAMA, VERBS, defined, id, patch_after, patched, plain_vector, property, refused,
@@ -63,7 +63,7 @@ fn a_named_vector_is_dropped_with_a_note() {
             &format!("{verb} --verify"),
             &json!({"vectorConfig": {"colour": null}}),
         );
-        ended.with(0).assert_has("vector `colour` is left out");
+        ended.succeeds().assert_has("vector `colour` is left out");
         assert_eq!(
             vectors(&world, "New"),
             [("shape".to_owned(), bits([1.0, 0.0]))]
@@ -73,7 +73,7 @@ fn a_named_vector_is_dropped_with_a_note() {
             &format!("{verb} --dry-run"),
             &json!({"vectorConfig": {"color": null}}),
         );
-        ended.with(0).assert_has("did you mean `colour`?");
+        ended.succeeds().assert_has("did you mean `colour`?");
     }
 }
 
@@ -92,7 +92,7 @@ fn the_unnamed_vector_becomes_default_and_keeps_its_index() {
     let expected = [("default".to_owned(), bits([1.0, 0.0]))];
     for patch in [&two, &whole, &short] {
         for verb in VERBS {
-            patched(&world, &format!("{verb} --verify"), patch).with(0);
+            patched(&world, &format!("{verb} --verify"), patch).succeeds();
             assert_eq!(vectors(&world, "New"), expected);
             let made = world.store().definition("New").unwrap();
             assert_eq!(
@@ -104,11 +104,11 @@ fn the_unnamed_vector_becomes_default_and_keeps_its_index() {
     }
 
     // One patch for a collection that needs it and one that does not.
-    world.run("col backup Old New -o both").with(0);
-    world.run("col rm Old New --force").with(0);
+    world.run("col backup Old New -o both").succeeds();
+    world.run("col rm Old New --force").succeeds();
     world
         .run("col restore --from both --run latest --schema-patch patch.json --verify")
-        .with(0);
+        .succeeds();
     for name in ["Old", "New"] {
         assert_eq!(vectors(&world, name), expected);
     }
@@ -125,7 +125,7 @@ fn other_source_properties_give_new_vectors_or_a_warning() {
             ("", skip.clone()),
             ("", json!({"properties": {"blurb": null}})),
         ] {
-            let ended = patched(&world, &format!("{verb} {flag}"), &patch).with(0);
+            let ended = patched(&world, &format!("{verb} {flag}"), &patch).succeeds();
             ended.assert_has("it reads `name` instead of `blurb`, `name`");
             assert!(!world.store().dump("New")[0].vector.is_empty());
             let ended = patched(
@@ -133,15 +133,15 @@ fn other_source_properties_give_new_vectors_or_a_warning() {
                 &format!("{verb} {flag} --revectorize --verify"),
                 &patch,
             )
-            .with(0);
+            .succeeds();
             ended.assert_has("`text2vec-ollama` computes the vectors of 1 object from `name`\n");
             assert!(world.store().dump("New")[0].vector.is_empty());
         }
         let renamed = json!({"properties": {"blurb": {"name": "text"}, "lot": null}});
-        let ended = patched(&world, verb, &renamed).with(0);
+        let ended = patched(&world, verb, &renamed).succeeds();
         assert!(!ended.stderr.contains("are kept"), "{ended:#?}");
         patched(&world, &format!("{verb} --revectorize"), &renamed)
-            .with(0)
+            .succeeds()
             .assert_has("--revectorize replaces no vector");
     }
 }
@@ -160,7 +160,8 @@ fn a_new_module_reads_no_property_that_the_old_one_skipped() {
     let added = json!({"vectorConfig": {"default": {"vectorizer": settings}}});
     for patch in [short, listed, added] {
         for verb in VERBS {
-            let ended = patched(&world, &format!("{verb} --revectorize --verify"), &patch).with(0);
+            let ended =
+                patched(&world, &format!("{verb} --revectorize --verify"), &patch).succeeds();
             ended.assert_has("of 1 object from `blurb`, `name`\n");
             assert_eq!(
                 defined(&world, "lot")["moduleConfig"],
@@ -183,7 +184,7 @@ fn a_new_module_reads_no_property_that_the_old_one_skipped() {
         );
         world
             .run(&words)
-            .with(14)
+            .exits(Exit::Incompatible)
             .assert_has("would send `lot` to `text2vec-cohere`");
         assert_eq!(world.store().count("Open"), 0);
     }
@@ -195,7 +196,7 @@ fn the_source_properties_of_a_named_vector_follow_renames_and_a_new_module() {
     let world = named_teas(&json!({"model": "small", "properties": ["name"]}));
     let patch = json!({"properties": {"name": {"name": "title"}}, "vectorConfig": {"taste": {"vectorizer": {COHERE: {}}}}});
     for verb in VERBS {
-        patched(&world, &format!("{verb} --revectorize"), &patch).with(0);
+        patched(&world, &format!("{verb} --revectorize"), &patch).succeeds();
         let made = world.store().definition("New").unwrap();
         assert_eq!(
             made["vectorConfig"]["taste"]["vectorizer"],
@@ -205,12 +206,12 @@ fn the_source_properties_of_a_named_vector_follow_renames_and_a_new_module() {
             &world,
             verb,
             &json!({"properties": {"name": null}}),
-            2,
+            Exit::Usage,
             "the patch drops `name`, which",
         );
 
         let sibling = json!({"vectorConfig": {"look": {"vectorizer": {OLLAMA: {}}, "vectorIndexType": "hnsw"}}});
-        patched(&world, &format!("{verb} --revectorize"), &sibling).with(0);
+        patched(&world, &format!("{verb} --revectorize"), &sibling).succeeds();
         let made = world.store().definition("New").unwrap();
         assert_eq!(
             made["vectorConfig"]["look"]["vectorizer"][OLLAMA]["properties"],
@@ -222,7 +223,7 @@ fn the_source_properties_of_a_named_vector_follow_renames_and_a_new_module() {
             &world,
             verb,
             &second,
-            15,
+            Exit::Declined,
             "would compute the vectors `smell` of 1 object from `name`\n",
         );
     }
@@ -235,8 +236,8 @@ fn a_model_in_the_place_for_the_unnamed_vector_is_refused_with_the_patch_for_the
     let patch = json!({"moduleConfig": {OLLAMA: {"model": "large"}}});
     for verb in VERBS {
         let words = format!("{verb} --revectorize");
-        let ended = refused(&world, &words, &patch, 2, "which no vector uses");
-        let ended = patched(&world, &words, &patch_after(&ended, "use the patch ")).with(0);
+        let ended = refused(&world, &words, &patch, Exit::Usage, "which no vector uses");
+        let ended = patched(&world, &words, &patch_after(&ended, "use the patch ")).succeeds();
         ended.assert_has("computes the vectors `taste` of 1 object from `blurb`, `name`");
         assert_eq!(vectors(&world, "New"), []);
     }
@@ -259,7 +260,9 @@ fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
                 .sandbox
                 .faults()
                 .fail_object(id(1), ObjectFault::Says(said));
-            patched(&world, &words, &patch).with(14).assert_has(hint);
+            patched(&world, &words, &patch)
+                .exits(Exit::Incompatible)
+                .assert_has(hint);
             assert_eq!(
                 (world.store().definition("New"), world.unfinished()),
                 (None, None)
@@ -267,7 +270,7 @@ fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
             world.sandbox.faults().clear_object(id(1));
             world
                 .run(&format!("{words} --schema-patch patch.json"))
-                .with(0);
+                .succeeds();
             assert_eq!(world.store().count("New"), 1);
             std::fs::remove_dir_all(world.state_dir()).unwrap();
         }
@@ -312,16 +315,16 @@ fn a_drill_needs_no_generative_module_and_a_restore_hints_the_patch_without_it()
             "old.json",
             &json!({"schema": schema, "objects": [object]}),
         );
-        first.run("col restore old.json").with(0);
+        first.run("col restore old.json").succeeds();
         let second = World::new(Settings::default());
         first
             .run(&format!("col backup Old -o {}", second.at("out")))
-            .with(0);
-        second.run("backups drill --from out").with(0);
-        let ended = refused(&second, VERBS[1], &json!({}), 14, module);
+            .succeeds();
+        second.run("backups drill --from out").succeeds();
+        let ended = refused(&second, VERBS[1], &json!({}), Exit::Incompatible, module);
         let patch = patch_after(&ended, "a file that holds ");
         assert_eq!(patch, json!({"moduleConfig": {module: null}}));
-        patched(&second, &format!("{} --verify", VERBS[1]), &patch).with(0);
+        patched(&second, &format!("{} --verify", VERBS[1]), &patch).succeeds();
         assert_eq!(second.store().dump("New"), first.store().dump("Old"));
     }
 }

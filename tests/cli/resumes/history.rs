@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Rule, When};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::restores::{RESTORE, WRITES, killed};
 
@@ -23,11 +23,17 @@ fn all_views_have_the_attempts_the_outages_and_the_verification() {
     let running = world.start("col restore --resume -v");
     running.says("; retry 2 in");
     running.signal(rustix::process::Signal::INT);
-    let retries = running.wait().with(4).stderr.matches("retry:").count() + 2;
+    let retries = running
+        .wait()
+        .exits(Exit::Interrupted)
+        .stderr
+        .matches("retry:")
+        .count()
+        + 2;
     fail_writes(&world, 2);
     let said = world
         .run("col restore --resume --verify --report html")
-        .with(0)
+        .succeeds()
         .stderr;
     assert_eq!(
         ["Z outage:", "Z recovered:", "retry:"].map(|it| said.matches(it).count()),
@@ -78,20 +84,24 @@ fn a_history_that_cannot_be_written_fails_no_job() {
     let file = world.state_dir().join(format!("jobs/{job}/history.json"));
     std::fs::remove_file(&file).unwrap();
     std::fs::create_dir(&file).unwrap();
-    let said = world.run(RESTORE).with(0).stderr;
+    let said = world.run(RESTORE).succeeds().stderr;
     assert!(
         said.contains("2 attempts") && !said.contains("verified"),
         "{said}"
     );
-    world.run(&format!("jobs show {job}")).with(0);
+    world.run(&format!("jobs show {job}")).succeeds();
 }
 
 #[test]
 fn a_refused_command_is_no_attempt() {
     let (world, job) = killed(RESTORE);
-    world.run(&RESTORE.replace(" --resume", "")).with(8);
-    world.run(&format!("{RESTORE} --skip-vectors")).with(8);
-    let said = world.run(RESTORE).with(0).stderr;
+    world
+        .run(&RESTORE.replace(" --resume", ""))
+        .exits(Exit::Mismatch);
+    world
+        .run(&format!("{RESTORE} --skip-vectors"))
+        .exits(Exit::Mismatch);
+    let said = world.run(RESTORE).succeeds().stderr;
     assert!(said.contains(", 2 attempts"), "{said}");
     let shown = world.run(&format!("jobs show {job} --json")).json();
     assert_eq!(shown[0]["attempts"].as_array().unwrap().len(), 2);

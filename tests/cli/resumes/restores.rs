@@ -3,15 +3,15 @@
 use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 pub const WRITES: (&str, &str) = ("POST", "/v1/batch/objects");
 pub const RESTORE: &str = "col restore --latest Article --batch-size 10 --resume --name Copy";
 
 /// A world in which this restore was killed, and the id of its job.
 pub fn killed(words: &str) -> (World, String) {
-    let world = World::with(50);
-    world.run("col backup Art*").with(0);
+    let world = World::with_objects(50);
+    world.run("col backup Art*").succeeds();
     kill(&world, words);
     let job = world.unfinished().unwrap();
     (world, job)
@@ -25,7 +25,7 @@ fn kill(world: &World, words: &str) {
 #[track_caller]
 fn assert_only_listed(world: &World, words: &str, parts: &[&str]) {
     let before = world.writes();
-    let said = world.run(words).with(2).stderr;
+    let said = world.run(words).exits(Exit::Usage).stderr;
     assert!(parts.iter().all(|it| said.contains(it)), "{said}");
     assert_eq!(world.writes(), before);
 }
@@ -33,7 +33,7 @@ fn assert_only_listed(world: &World, words: &str, parts: &[&str]) {
 #[test]
 fn resume_alone_continues_the_only_restore_to_this_server() {
     let (world, job) = killed(RESTORE);
-    let other = World::with(0);
+    let other = World::with_objects(0);
     let command = format!("jobs resume {job}");
     for flags in [
         "--dry-run",
@@ -48,7 +48,7 @@ fn resume_alone_continues_the_only_restore_to_this_server() {
     }
     let said = world
         .run("-v col restore --workers 2 --resume")
-        .with(0)
+        .succeeds()
         .stderr;
     assert!(
         said.starts_with(&format!("note: continuing job {job}")),
@@ -88,11 +88,11 @@ fn the_same_selection_keeps_its_archive_and_another_one_never_continues_the_job(
         let with = |selection: &str| RESTORE.replace("--latest Article", selection);
         let (world, job) = killed(&with(selection));
         kill(&world, "col restore --resume");
-        let newer = world.run("col backup Art*").with(0).path();
+        let newer = world.run("col backup Art*").succeeds().path();
         for other in ["--at 2999-01-01", newer.to_str().unwrap()] {
-            world.run(&with(other)).with(7);
+            world.run(&with(other)).exits(Exit::TargetRefused);
         }
-        let said = world.run(&with(selection)).with(0).stderr;
+        let said = world.run(&with(selection)).succeeds().stderr;
         let newer = format!("the newer `{}`", newer.file_name().unwrap().display());
         assert!(said.contains(&job) && said.contains(&newer), "{said}");
         assert_eq!(world.unfinished(), None);
@@ -102,9 +102,9 @@ fn the_same_selection_keeps_its_archive_and_another_one_never_continues_the_job(
 
 #[test]
 fn the_minute_of_a_backup_gets_a_warning_with_the_time_that_takes_it() {
-    let world = World::with(1);
-    let archive = world.run("col backup Article").with(0).path();
-    let listed = world.run("backups ls").with(0).stdout;
+    let world = World::with_objects(1);
+    let archive = world.run("col backup Article").succeeds().path();
+    let listed = world.run("backups ls").succeeds().stdout;
     let row = Vec::from_iter(listed.lines().last().unwrap().split_whitespace());
     let restore = |time: &str| world.run(&format!("col restore Article --name Copy --at {time}"));
     let said = restore(&row[2..4].join("T")).stderr;
@@ -113,7 +113,7 @@ fn the_minute_of_a_backup_gets_a_warning_with_the_time_that_takes_it() {
         .find_map(|it| it.split_once("to use it, pass --at "))
         .expect(&said)
         .1;
-    let said = restore(time).with(0).stderr;
+    let said = restore(time).succeeds().stderr;
     let named = format!(
         "{}`, the backup of {}",
         archive.file_name().unwrap().display(),

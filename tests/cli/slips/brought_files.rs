@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{in_shell, printed};
 
 /// A folder with the files of the Python layout's Parquet backup in `herbs`.
 fn python_backup() -> World {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let data =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/python-folder/Herb_2024-02-01");
     fs::create_dir(world.at("herbs")).unwrap();
@@ -51,7 +51,7 @@ fn a_python_folder_restores_with_either_of_its_schemas() {
         }
         let said = world
             .run(&format!("col restore herbs --verify {flags}"))
-            .with(0)
+            .succeeds()
             .stderr;
         assert!(!said.contains("left out"), "{said}");
         assert_eq!(world.store().count("Herb"), 3);
@@ -71,41 +71,44 @@ fn a_folder_that_lacks_objects_or_its_manifest_is_no_success() {
     write(&world, "herbs/metadata.json", &described);
     world
         .run("col restore herbs --name Short")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has("says that it has 4");
     fs::remove_file(world.at("herbs/objects.parquet")).unwrap();
-    world.run("col restore herbs").with(13);
+    world.run("col restore herbs").exits(Exit::Difference);
     described["metadata"]["options"]["include_data"] = json!(false);
     write(&world, "herbs/metadata.json", &described);
     world
         .run("col restore herbs")
-        .with(0)
+        .succeeds()
         .assert_has("schema only");
 
     let ours = world
         .run("col backup Article --format parquet")
-        .with(0)
+        .succeeds()
         .path();
-    for (name, code) in [("manifest.json", 13), ("metadata.json", 14)] {
+    for (name, code) in [
+        ("manifest.json", Exit::Difference),
+        ("metadata.json", Exit::Incompatible),
+    ] {
         fs::remove_file(world.path().join(&ours).join(name)).unwrap();
         world
             .run(&format!("col restore {} --name Copy", ours.display()))
-            .with(code);
+            .exits(code);
     }
 }
 
 #[test]
 fn replace_is_advised_only_where_it_is_accepted() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     write(
         &world,
         "a.json",
         &json!({"schema": schema("Article"), "objects": [object("Article", 1)]}),
     );
-    world.run("col backup Article -o whole").with(0);
+    world.run("col backup Article -o whole").succeeds();
     world
         .run("col backup Article -o bare --skip-vectors")
-        .with(0);
+        .succeeds();
     for (words, is_accepted) in [
         ("a.json", false),
         ("bare/*.json", false),
@@ -114,7 +117,7 @@ fn replace_is_advised_only_where_it_is_accepted() {
     ] {
         let said = world
             .run(&format!("col restore {words}"))
-            .with(7)
+            .exits(Exit::TargetRefused)
             .assert_has("--merge")
             .stderr
             .clone();
@@ -127,7 +130,7 @@ fn replace_is_advised_only_where_it_is_accepted() {
 #[test]
 fn the_hint_for_parts_makes_one_job() {
     for words in ["parts", "parts/*.json", "parts/*.json --name Herb"] {
-        let world = World::with(0);
+        let world = World::with_objects(0);
         write(&world, "schema.json", &schema("Herb"));
         fs::create_dir(world.at("parts")).unwrap();
         for number in 1..=3 {
@@ -147,14 +150,14 @@ fn the_hint_for_parts_makes_one_job() {
         let line = format!("{hinted} --schema schema.json");
         support::program::start(in_shell(&world, &line))
             .wait()
-            .with(0);
+            .succeeds();
         assert_eq!((world.store().count("Herb"), world.jobs().len()), (3, 1));
     }
 }
 
 #[test]
 fn a_name_selects_among_the_classes_of_one_list() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let objects = [object("Herb", 1), object("Tool", 2), object("Tool", 3)];
     write(
         &world,
@@ -173,7 +176,7 @@ fn a_name_selects_among_the_classes_of_one_list() {
     ] {
         let ended = world.run(&format!("col restore reply.json --verify --schema {flags}"));
         ended
-            .with(0)
+            .succeeds()
             .assert_has("left out: `Herb`")
             .assert_has("verified");
         assert_eq!(world.store().count(target), 2);
@@ -188,18 +191,18 @@ fn a_name_selects_among_the_classes_of_one_list() {
     );
     world
         .run("col restore stray.json --name Tool=Box")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has("not restored: 1 object");
 }
 
 #[test]
 fn a_pipe_that_is_named_like_a_file_leads_to_standard_input() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     for verb in ["restore", "verify"] {
         let line = format!("echo '[]' | elysiactl col {verb} /dev/stdin");
         support::program::start(in_shell(&world, &line))
             .wait()
-            .with(1)
+            .exits(Exit::Failed)
             .assert_has("pass `-`");
     }
 }
@@ -208,9 +211,9 @@ fn a_pipe_that_is_named_like_a_file_leads_to_standard_input() {
 #[ignore = "thorough"]
 fn a_restore_continues_with_an_archive_that_has_moved() {
     for is_ours in [true, false] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         if is_ours {
-            world.run("col backup Article -o usb").with(0);
+            world.run("col backup Article -o usb").succeeds();
         } else {
             let objects = Vec::from_iter((1..=30).map(|it| object("Herb", it)));
             fs::create_dir(world.at("usb")).unwrap();
@@ -234,11 +237,14 @@ fn a_restore_continues_with_an_archive_that_has_moved() {
 
         let said = world
             .run(&restore("usb1"))
-            .with(7)
+            .exits(Exit::TargetRefused)
             .assert_has("--use-archive")
             .stderr
             .clone();
-        let said = world.run(&printed(&said, "jobs resume")).with(10).stderr;
+        let said = world
+            .run(&printed(&said, "jobs resume"))
+            .exits(Exit::NotFound)
+            .stderr;
         let hinted = printed(said.split_once("has moved").expect(&said).1, "jobs resume");
         if !is_ours {
             write(
@@ -246,16 +252,18 @@ fn a_restore_continues_with_an_archive_that_has_moved() {
                 "a.json",
                 &json!({"schema": schema("Herb"), "objects": [object("Herb", 1)]}),
             );
-            world.run(&hinted.replace("<FILE>", "a.json")).with(8);
+            world
+                .run(&hinted.replace("<FILE>", "a.json"))
+                .exits(Exit::Mismatch);
         }
         world
             .run(&hinted.replace("<FILE>", &format!("usb1/{name}")))
-            .with(0)
+            .succeeds()
             .assert_has("verified");
         assert_eq!(world.store().count("Back"), 30);
         world
             .run("jobs resume --help")
-            .with(0)
+            .succeeds()
             .assert_has("has moved");
     }
 }

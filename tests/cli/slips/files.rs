@@ -1,7 +1,7 @@
 //! Files of export scripts: the right exit code, and hints that work.
 
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::{printed, send, shop};
 
@@ -20,18 +20,21 @@ fn read(world: &World, name: &str) -> Value {
 fn the_hint_for_a_target_that_only_the_schema_has_creates_it() {
     let world = shop();
     let words = "col restore episodes.json --schema shows.schema.json --name Episode --flat";
-    let hint = world.run(words).with(14).stderr;
-    world.run(&printed(&hint, "col create")).with(0);
+    let hint = world.run(words).exits(Exit::Incompatible).stderr;
+    world.run(&printed(&hint, "col create")).succeeds();
     let merge = printed(&hint, "col restore");
-    world.run(&format!("{merge} --force")).with(0);
+    world.run(&format!("{merge} --force")).succeeds();
     assert_eq!(world.store().count("Episode"), 2);
 }
 
 #[test]
 fn a_bare_schema_can_be_restored_without_its_vectorizer() {
     let world = shop();
-    let hint = world.run("col create poem.schema.json").with(7).stderr;
-    world.run(&printed(&hint, "col restore")).with(0);
+    let hint = world
+        .run("col create poem.schema.json")
+        .exits(Exit::TargetRefused)
+        .stderr;
+    world.run(&printed(&hint, "col restore")).succeeds();
     let made = world.store().definition("Poem").unwrap();
     assert_eq!(made["properties"][0]["name"], "name");
 }
@@ -43,7 +46,7 @@ fn create_does_not_read_the_objects_beside_a_schema() {
     let mut file = lamps["schema"].clone();
     file["objects"] = lamps["objects"].clone();
     write(&world, "both.json", &file);
-    let ended = world.run("col create both.json").with(0);
+    let ended = world.run("col create both.json").succeeds();
     ended.assert_has("not read: `objects`");
     assert!(!ended.stderr.contains("lantern"));
     assert_eq!(world.store().count("Lamps"), 0);
@@ -53,7 +56,7 @@ fn create_does_not_read_the_objects_beside_a_schema() {
 fn collections_that_name_leaves_out_are_no_gap() {
     let world = shop();
     let ended = world.run("col restore toys.json --schema toys.schema.json --name Kite --verify");
-    ended.with(0).assert_has("verified").assert_has("Yoyo");
+    ended.succeeds().assert_has("verified").assert_has("Yoyo");
     assert_eq!(world.store().collections(), ["Kite"]);
 }
 
@@ -62,13 +65,15 @@ fn only_repeated_rows_that_differ_lose_something() {
     let flags = "--schema toys.schema.json --name Kite --derive-ids";
     let world = shop();
     let ended = world.run(&format!("col restore kites.csv {flags} --verify"));
-    ended.with(0).assert_has("the repeated objects are equal");
+    ended
+        .succeeds()
+        .assert_has("the repeated objects are equal");
     assert_eq!(world.store().count("Kite"), 2);
     let world = shop();
     std::fs::write(world.at("other.csv"), "id,name\n7,box kite\n7,red kite\n").unwrap();
     world
         .run(&format!("col restore other.csv {flags}"))
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has("2 times");
 }
 
@@ -84,14 +89,14 @@ fn the_hint_for_lists_of_tenants_names_tenant_for_all() {
     let restore =
         |words: &str| world.run(&format!("col restore {words} --schema memo.schema.json"));
     restore("memos.json")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_has("--tenant-for-all north");
     restore("users.json")
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_has("--tenant-for-all user-17");
     for (tenant, flags) in [("north", ""), ("south", "--merge --force")] {
         write(&world, "one.json", &json!({"objects": memos[tenant]}));
-        restore(&format!("one.json --tenant-for-all {tenant} {flags}")).with(0);
+        restore(&format!("one.json --tenant-for-all {tenant} {flags}")).succeeds();
     }
     assert_eq!(world.store().count("Memo"), 3);
 }
@@ -100,19 +105,21 @@ fn the_hint_for_lists_of_tenants_names_tenant_for_all() {
 fn the_hint_for_a_folder_of_documents_names_them() {
     let world = shop();
     let restore = |what: &str| world.run(&format!("col restore {what} --schema toys.schema.json"));
-    restore("dump").with(14).assert_has("dump/*.json");
-    restore("dump/*.json").with(0);
+    restore("dump")
+        .exits(Exit::Incompatible)
+        .assert_has("dump/*.json");
+    restore("dump/*.json").succeeds();
 }
 
 #[test]
 fn a_saved_reply_keeps_its_references_and_a_refusal_has_no_warning() {
     let world = shop();
-    world.run("col create shows.schema.json").with(0);
+    world.run("col create shows.schema.json").succeeds();
     let merge = |words: &str| world.run(&format!("col restore {words} --merge --force"));
-    let refused = merge("episodes.json --name Episode").with(14);
+    let refused = merge("episodes.json --name Episode").exits(Exit::Incompatible);
     assert!(!refused.stderr.contains("are restored as"), "{refused:#?}");
-    merge("shows.json --name Show").with(0);
-    merge("episodes-linked.json --flat --verify").with(0);
+    merge("shows.json --name Show").succeeds();
+    merge("episodes-linked.json --flat --verify").succeeds();
     let episodes = world.store().dump("Episode");
     assert_eq!(episodes.len(), 2);
     assert!(
@@ -135,9 +142,9 @@ fn an_int_that_is_a_number_in_the_target_is_no_change_of_another_program() {
         "scale.json",
         &json!({"schema": schema("int"), "objects": objects}),
     );
-    world.run("col restore scale.json").with(0);
-    world.run("col backup Scale -o n").with(0);
-    world.run("col rm Scale --force").with(0);
+    world.run("col restore scale.json").succeeds();
+    world.run("col backup Scale -o n").succeeds();
+    world.run("col rm Scale --force").succeeds();
     send(&world, "POST", "schema", &schema("number"));
     for it in 1..=20 {
         let object =
@@ -145,5 +152,5 @@ fn an_int_that_is_a_number_in_the_target_is_no_change_of_another_program() {
         send(&world, "POST", "objects", &object);
     }
     let ended = world.run("col restore --from n --latest Scale --replace --force-schema --force");
-    ended.with(0).assert_has("20 overwritten");
+    ended.succeeds().assert_has("20 overwritten");
 }

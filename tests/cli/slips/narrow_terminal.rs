@@ -44,8 +44,8 @@ fn stall_page(world: &World, number: u64, time: Option<Duration>) {
 #[test]
 #[ignore = "thorough"]
 fn a_step_keeps_its_name_its_counts_and_one_bar_of_ten_cells() {
-    let world = World::with(1500);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(1500);
+    world.run("col backup Article").succeeds();
     let restore = "col restore latest --name Restored --rate 100/s --batch-size 20 --log-file log";
     let screen = shown(&world, restore);
 
@@ -65,7 +65,7 @@ fn a_step_keeps_its_name_its_counts_and_one_bar_of_ten_cells() {
 #[test]
 #[ignore = "thorough"]
 fn after_a_silence_the_estimate_is_that_of_the_work_that_is_left() {
-    let world = World::with(1000);
+    let world = World::with_objects(1000);
     stall_page(&world, 20, Some(Duration::from_secs(20)));
     let backup = "col backup Article --rate 100/s --batch-size 20 --workers 1 --log-file log";
     let screen = shown(&world, backup);
@@ -84,7 +84,7 @@ fn after_a_silence_the_estimate_is_that_of_the_work_that_is_left() {
 #[test]
 #[ignore = "thorough"]
 fn a_silence_that_ends_in_one_retry_is_an_outage_from_the_last_data_to_the_next() {
-    let world = World::with(400);
+    let world = World::with_objects(400);
     stall_page(&world, 10, None);
     stall_page(&world, 11, Some(Duration::from_secs(5)));
     let screen = shown(
@@ -103,8 +103,8 @@ fn a_silence_that_ends_in_one_retry_is_an_outage_from_the_last_data_to_the_next(
 
 #[test]
 fn the_lines_of_a_printed_command_can_be_pasted_whole() {
-    let world = World::with(20);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(20);
+    world.run("col backup Article").succeeds();
     let batches = ("POST", "/v1/batch/objects");
     world.run_killed("col restore latest --name B", 1, batches, Moment::Before);
     let screen = shown(
@@ -121,13 +121,13 @@ fn the_lines_of_a_printed_command_can_be_pasted_whole() {
             break;
         }
     }
-    start(in_shell(&world, &pasted)).wait().with(0);
+    start(in_shell(&world, &pasted)).wait().succeeds();
     assert_eq!(world.store().count("B"), 20);
 }
 
 #[test]
 fn init_wraps_its_sentences_and_keeps_the_lines_for_cron_whole() {
-    let screen = shown(&World::with(3), "config init -o vault");
+    let screen = shown(&World::with_objects(3), "config init -o vault");
     let lines: Vec<&str> = screen.lines().collect();
     let (sentences, cron) = lines.split_at(lines.len() - 2);
     let fits = |line: &&str| line.chars().count() <= 80 || line.trim_start().starts_with('`');

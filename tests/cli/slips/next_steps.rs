@@ -4,7 +4,7 @@ use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use support::object_store::{ObjectStore, StoreFault};
-use support::program::{World, start};
+use support::program::{Exit, World, start};
 
 use super::{create_with_tenants, filled, in_shell, printed, send, shop};
 
@@ -19,25 +19,28 @@ fn quoted<'a>(text: &'a str, start: &str) -> &'a str {
 #[test]
 fn the_patch_for_any_vector_in_the_place_of_the_unnamed_one_is_named_and_works() {
     let world = filled(&["Lamps"]);
-    world.run("col backup Lamps --verify").with(0);
+    world.run("col backup Lamps --verify").succeeds();
     let mut schema = sample_definition("Lamps");
     schema.as_object_mut().unwrap().remove("vectorizer");
     schema["vectorConfig"] =
         json!({"glow": {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}});
     world.store().restore(&shop().store().snapshot());
     world.store().create(&schema).unwrap();
-    let status = world.run("status").with(13).stdout;
+    let status = world.run("status").exits(Exit::Difference).stdout;
     let write = quoted(&status, "echo");
     let merge = quoted(&status, "elysiactl col restore");
-    for (flags, code) in [("--force", 14), ("--force-schema --dry-run", 0)] {
+    for (flags, code) in [
+        ("--force", Exit::Incompatible),
+        ("--force-schema --dry-run", Exit::Done),
+    ] {
         let ended = world.run(&format!("col restore --latest Lamps --merge {flags}"));
         ended
-            .with(code)
+            .exits(code)
             .assert_has(write)
             .assert_has("--schema-patch glow-vector.json");
     }
     let merged = start(in_shell(&world, &format!("{write} && {merge} --force")));
-    merged.wait().with(0).assert_has("verified");
+    merged.wait().succeeds().assert_has("verified");
     assert_eq!(world.store().count("Lamps"), 10);
 }
 
@@ -66,7 +69,7 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
     world
         .store()
         .advance_clock(std::time::Duration::from_secs(5));
-    world.run("col backup Log").with(0);
+    world.run("col backup Log").succeeds();
 
     for (verb, name, other_way) in [
         ("restore --latest Log --name", "Restored", "--name <NEW>"),
@@ -74,7 +77,7 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
     ] {
         world.store().create(&schema(name, "date", "uuid")).unwrap();
         let merge = format!("col {verb} {name} --merge --force-schema --verify --force");
-        let ended = world.run(&merge).with(13);
+        let ended = world.run(&merge).exits(Exit::Difference);
         ended
             .assert_has("the server respells")
             .assert_has(other_way);
@@ -84,7 +87,7 @@ fn a_merge_whose_texts_the_server_respells_names_a_patch_that_verifies() {
         )
         .unwrap();
         let patched = world.run(&format!("{merge} --schema-patch types.json"));
-        assert!(!patched.with(0).has("respells"));
+        assert!(!patched.succeeds().has("respells"));
     }
 }
 
@@ -103,7 +106,7 @@ fn only_a_clear_of_most_objects_but_not_all_names_the_repair() {
         world.store().fill("Lamps", 10, 4, 1);
         let ids = Vec::from_iter((0..deleted).map(|nth| sample_id("Lamps", 1, nth).to_string()));
         std::fs::write(world.at("ids"), ids.join("\n")).unwrap();
-        let ended = world.run("col clear Lamps --ids @ids --force").with(0);
+        let ended = world.run("col clear Lamps --ids @ids --force").succeeds();
         assert_eq!(ended.has("col check Lamps --repair"), is_noted, "{ended:?}");
     }
 }
@@ -117,10 +120,10 @@ fn the_repair_after_a_clear_reaches_its_inactive_tenant() {
     std::fs::write(world.at("ids"), ids.join("\n")).unwrap();
     let ended = world.run("col clear Shop --ids @ids --tenant north --activate-tenants --force");
     let repair = printed(
-        &ended.with(0).words(),
+        &ended.succeeds().words(),
         "col check Shop --repair --tenant north --activate-tenants",
     );
-    world.run(&format!("{repair} --force")).with(0);
+    world.run(&format!("{repair} --force")).succeeds();
 }
 
 #[test]
@@ -141,7 +144,7 @@ fn an_id_that_cannot_be_derived_is_not_answered_with_derive_ids() {
             "col restore hives.jsonl --schema schema.json --flat --id-column _id --derive-ids",
         );
         ended.assert_says("an id must be a text or a number");
-        assert!(!ended.with(14).has("pass --derive-ids"));
+        assert!(!ended.exits(Exit::Incompatible).has("pass --derive-ids"));
     }
 }
 
@@ -157,7 +160,7 @@ fn a_signal_during_a_slow_download_does_not_blame_the_store() {
     };
     start_with_store("col backup Lamps --format jsonl -o s3://bucket/a")
         .wait()
-        .with(0);
+        .succeeds();
     let (arrived, arrival) = std::sync::mpsc::channel();
     store.fail(move |method, path| {
         let is_download = method.as_str() == "GET" && path.contains("/objects/part-");
@@ -170,7 +173,7 @@ fn a_signal_during_a_slow_download_does_not_blame_the_store() {
     running.signal(Signal::INT);
     running
         .wait()
-        .with(4)
+        .exits(Exit::Interrupted)
         .assert_says("interrupted while waiting for the object store");
 }
 
@@ -200,7 +203,7 @@ fn only_a_backup_of_typed_names_notes_the_referenced_collections_that_it_leaves_
         ("backup --all --dry-run", 0),
         ("clear Book --backup-to safe --force", 0),
     ] {
-        let said = world.run(&format!("col {words}")).with(0).stderr;
+        let said = world.run(&format!("col {words}")).succeeds().stderr;
         let found = said.matches("note: `Book` refers to `Author`, which");
         assert_eq!(found.count(), notes, "{words}: {said}");
     }
@@ -208,7 +211,7 @@ fn only_a_backup_of_typed_names_notes_the_referenced_collections_that_it_leaves_
 
 #[test]
 fn a_resumed_clear_says_that_it_checks_its_archive_from_the_start() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let clear = "col clear Article --method by-id --backup-to safe --force --resume";
     let running = world.start_held(clear, 1, ("DELETE", "/v1/batch/objects"));
     running.signal(Signal::KILL);
@@ -216,7 +219,7 @@ fn a_resumed_clear_says_that_it_checks_its_archive_from_the_start() {
     world.sandbox.faults().clear();
     world
         .run(clear)
-        .with(0)
+        .succeeds()
         .assert_says("note: checking `")
         .assert_says("` from its start\n");
 }

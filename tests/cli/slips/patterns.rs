@@ -1,5 +1,7 @@
 //! A pattern is treated like a name.
 
+use support::program::Exit;
+
 use super::{filled, shop, use_profile};
 
 #[test]
@@ -8,7 +10,7 @@ fn status_reports_a_pattern_without_a_match() {
     std::fs::create_dir(world.at("n")).unwrap();
     world
         .run("status Lmap* --from n")
-        .with(13)
+        .exits(Exit::Difference)
         .assert_has("matches: Lmap*");
 }
 
@@ -18,17 +20,22 @@ fn a_pattern_without_a_match_lets_the_others_be_saved() {
     use_profile(&world, "keep_last = 1");
     for _ in 0..2 {
         let ended = world.run("col backup --json");
-        ended.with(10).assert_has("no collection matches `Order*`");
+        ended
+            .exits(Exit::NotFound)
+            .assert_has("no collection matches `Order*`");
         assert_eq!(world.archives("n").len(), 1);
     }
-    world.run("status").with(13).assert_has("matches: Order*");
+    world
+        .run("status")
+        .exits(Exit::Difference)
+        .assert_has("matches: Order*");
     world
         .run("col check Lamps Order*")
-        .with(10)
+        .exits(Exit::NotFound)
         .assert_has("Lamps");
     world.store().fill("Orders", 1, 4, 1);
-    world.run("col backup").with(0);
-    world.run("status").with(0);
+    world.run("col backup").succeeds();
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -47,7 +54,7 @@ fn a_pattern_may_begin_with_a_small_letter() {
         "col verify latest:lamps --from n",
         "col restore --from n latest:lamps --name Back",
     ] {
-        let ended = world.run(words).with(0);
+        let ended = world.run(words).succeeds();
         assert!(!ended.stderr.contains("matches no"), "{ended:#?}");
     }
     let store = world.store();
@@ -68,7 +75,7 @@ fn an_exclusion_without_a_match_gets_a_warning() {
     ] {
         let ended = world.run(&format!("{words} --exclude Odrers"));
         ended
-            .with(0)
+            .succeeds()
             .assert_has("--exclude `Odrers` matches no collection");
     }
 }

@@ -1,7 +1,7 @@
 //! A printed restore shapes its target as the running command does, and the program accepts it.
 
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::{create_with_tenants, printed, shop};
 
@@ -9,9 +9,9 @@ use super::{create_with_tenants, printed, shop};
 fn with_tenant_in_older_archive() -> World {
     let world = shop();
     create_with_tenants(&world, "Doc", &["x", "y"]);
-    world.run("col backup --all -o n").with(0);
+    world.run("col backup --all -o n").succeeds();
     world.store().remove_tenant("Doc", "x");
-    world.run("col backup --all -o n").with(0);
+    world.run("col backup --all -o n").succeeds();
     world
 }
 
@@ -20,7 +20,10 @@ fn hint_for(world: &World, flags: &str) -> String {
     let refused = world.run(&format!(
         "col restore --from n --latest Doc --tenant x {flags}"
     ));
-    printed(&refused.with(10).stderr, "col restore --latest")
+    printed(
+        &refused.exits(Exit::NotFound).stderr,
+        "col restore --latest",
+    )
 }
 
 #[test]
@@ -32,7 +35,7 @@ fn the_restore_from_an_older_archive_creates_the_collection_that_was_asked_for()
     let patch = json!({"invertedIndexConfig": {"indexNullState": true}});
     std::fs::write(world.at("p.json"), patch.to_string()).unwrap();
     let flags = "--name New --schema s.json --schema-patch p.json";
-    world.run(&hint_for(&world, flags)).with(0);
+    world.run(&hint_for(&world, flags)).succeeds();
     let made = world.store().definition("New").unwrap();
     assert_eq!(made["description"], "from the schema");
     assert_eq!(made["invertedIndexConfig"]["indexNullState"], true);
@@ -53,7 +56,7 @@ fn a_printed_restore_has_no_flags_that_exclude_each_other() {
     ] {
         world
             .run(&hint_for(&world, &format!("--name {name} {flags}")))
-            .with(0);
+            .succeeds();
         assert_eq!(world.store().count(name), 3);
     }
 }
@@ -61,7 +64,7 @@ fn a_printed_restore_has_no_flags_that_exclude_each_other() {
 #[test]
 fn the_backup_before_a_printed_replacement_stays_encrypted() {
     let world = with_tenant_in_older_archive();
-    let key = world.run("key new k").with(0).stdout;
+    let key = world.run("key new k").succeeds().stdout;
     let recipient = format!("--encrypt-to {}", key.trim());
     let flags = format!("--replace --backup-to b --append-only {recipient} --decrypt-with k");
     let hint = hint_for(&world, &flags);
@@ -75,17 +78,17 @@ fn the_backup_before_a_printed_replacement_stays_encrypted() {
 fn the_merge_for_a_renamed_collection_leaves_the_original_alone() {
     let world = shop();
     create_with_tenants(&world, "Doc", &["x", "y"]);
-    world.run("col backup --all -o n").with(0);
+    world.run("col backup --all -o n").succeeds();
     world.store().remove_tenant("Doc", "x");
     create_with_tenants(&world, "Doc2", &["z"]);
     let refused = world
         .run("col restore --all --from n --name-suffix 2")
-        .with(7);
+        .exits(Exit::TargetRefused);
     world
         .run(&format!(
             "{} --force",
             printed(&refused.stderr, "col restore")
         ))
-        .with(0);
+        .succeeds();
     assert_eq!(["Doc", "Doc2"].map(|it| world.store().count(it)), [3, 9]);
 }

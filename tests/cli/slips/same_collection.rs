@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, ObjectFault, sample_id};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 use super::{create_with_tenants, send, shop, write_titles};
@@ -12,7 +12,7 @@ const REPLACE: &str = "col restore --all --from n --replace --force --resume --w
 
 /// Deletes `Doc`, and creates it again with the same ids in its inactive tenant `x`.
 fn create_again(world: &World) {
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     create_with_tenants(world, "Doc", &["x"]);
     world.store().set_activity("Doc", "x", Activity::Cold);
 }
@@ -22,7 +22,7 @@ fn create_again(world: &World) {
 fn with_rejects_in_inactive_tenant() -> (World, String) {
     let world = shop();
     create_with_tenants(&world, "Doc", &["x"]);
-    world.run("col backup --all -o n").with(0);
+    world.run("col backup --all -o n").succeeds();
     write_titles(&world, "Doc", &["x"], "spoilt");
     // A retry keeps an object that was written just before the merge, so the refused one does not exist.
     let refused = format!("objects/Doc/{}?tenant=x", sample_id("Doc", 1, 0));
@@ -34,7 +34,7 @@ fn with_rejects_in_inactive_tenant() -> (World, String) {
         .fail_object(sample_id("Doc", 1, 0), ObjectFault::Refused);
     let merged = world
         .run("col restore --all --from n --merge --force")
-        .with(3);
+        .exits(Exit::Incomplete);
     world.sandbox.faults().clear();
     let folder = merged.stderr.split_once("/rejects.jsonl").unwrap().0;
     let job = folder.rsplit_once('/').unwrap().1;
@@ -52,8 +52,8 @@ fn titles_are(world: &World, name: &str, title: &str) -> bool {
 #[test]
 fn rejects_are_sent_again_to_an_inactive_tenant() {
     let (world, retry) = with_rejects_in_inactive_tenant();
-    world.run(&format!("{retry} --dry-run")).with(0);
-    world.run(&retry).with(0);
+    world.run(&format!("{retry} --dry-run")).succeeds();
+    world.run(&retry).succeeds();
     assert_eq!(world.store().count("Doc"), 3);
     assert!(titles_are(&world, "Doc", "saved"));
     assert_eq!(world.store().tenants("Doc")["x"], Activity::Cold);
@@ -66,7 +66,7 @@ fn a_retry_that_is_killed_while_it_identifies_its_target_continues() {
     world.run_killed(&retry, 1, ("PUT", "/v1/schema/Doc/tenants"), Moment::After);
     world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Doc"), 3);
     assert!(titles_are(&world, "Doc", "saved"));
     assert_eq!(world.store().tenants("Doc")["x"], Activity::Cold);
@@ -84,7 +84,7 @@ fn rejects_are_not_sent_to_a_collection_that_was_created_again() {
         }
         world
             .run(&format!("{retry} --resume"))
-            .with(8)
+            .exits(Exit::Mismatch)
             .assert_has("cannot be identified");
         assert!(world.store().dump("Doc") == before);
         if !is_killed {
@@ -100,7 +100,7 @@ fn with_spoilt_tenants(names: &[&str], tenants: &[&str]) -> World {
     for name in names {
         create_with_tenants(&world, name, tenants);
     }
-    world.run("col backup --all -o n").with(0);
+    world.run("col backup --all -o n").succeeds();
     for name in names {
         write_titles(&world, name, tenants, "spoilt");
     }
@@ -113,7 +113,7 @@ fn a_killed_replacement_that_has_overwritten_all_witnesses_continues() {
     for request in sample::one_in(3, 2..=4) {
         let world = with_spoilt_tenants(&["Doc", "User"], &["x"]);
         world.run_killed(REPLACE, request, BATCH, Moment::After);
-        world.run(REPLACE).with(0);
+        world.run(REPLACE).succeeds();
         assert!(titles_are(&world, "Doc", "saved") && titles_are(&world, "User", "saved"));
     }
 }
@@ -127,7 +127,7 @@ fn a_killed_replacement_of_inactive_tenants_continues() {
         }
         let replace = format!("{REPLACE} --batch-size 3");
         world.run_killed(&replace, request, BATCH, Moment::After);
-        world.run(&replace).with(0);
+        world.run(&replace).succeeds();
         assert!(titles_are(&world, "Doc", "saved"));
     }
 }

@@ -1,7 +1,7 @@
 //! What the commands say about a restore that has stopped, and about the parts of its files that it leaves out.
 
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{filled, printed, shop};
 
@@ -33,7 +33,7 @@ fn jobs_show_counts_the_written_objects_of_each_collection() {
     let restore = format!("col restore pond.json {ONE_BY_ONE}");
     world.run_killed(&restore, 7, BATCHES, Moment::Before);
     let job = world.unfinished().unwrap();
-    let shown = world.run(&format!("jobs show {job}")).with(0).stdout;
+    let shown = world.run(&format!("jobs show {job}")).succeeds().stdout;
     for (name, total) in [("Newt", 2), ("Snail", 9), ("Toad", 0)] {
         let count = world.store().count(name);
         let line = format!("`{name}`: {count} of {total} objects");
@@ -42,28 +42,31 @@ fn jobs_show_counts_the_written_objects_of_each_collection() {
     let all = world.store().count("Newt") + world.store().count("Snail");
     assert!(shown.contains(&format!("{all} of 11 objects")), "{shown}");
     assert!(!shown.contains("not complete"), "{shown}");
-    let json = world.run(&format!("jobs show {job} --json")).with(0).json();
+    let json = world
+        .run(&format!("jobs show {job} --json"))
+        .succeeds()
+        .json();
     assert_eq!(json[0]["unfinished_changes"].as_array().unwrap().len(), 3);
-    let refused = world.run(&restore).with(8);
+    let refused = world.run(&restore).exits(Exit::Mismatch);
     refused.assert_has("in the target collections");
     assert_eq!(refused.stderr.matches("pond.json").count(), 1);
-    world.run(&format!("jobs resume {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).succeeds();
 }
 
 #[test]
 fn a_refusal_shortens_the_list_of_the_archives_of_an_unfinished_restore() {
     let world = filled(&["A", "B", "C", "D"]);
-    world.run("col backup --all").with(0);
+    world.run("col backup --all").succeeds();
     world.store().restore(&shop().store().snapshot());
     world.run_killed("col restore --all", 1, BATCHES, Moment::After);
     for (flags, code) in [
-        ("--all", 8),
-        ("--latest A", 7),
-        ("--latest A --merge --force", 8),
+        ("--all", Exit::Mismatch),
+        ("--latest A", Exit::TargetRefused),
+        ("--latest A --merge --force", Exit::Mismatch),
     ] {
         let said = world
             .run(&format!("col restore {flags}"))
-            .with(code)
+            .exits(code)
             .assert_has("`, … `")
             .stderr
             .clone();
@@ -75,18 +78,18 @@ fn a_refusal_shortens_the_list_of_the_archives_of_an_unfinished_restore() {
 #[test]
 fn the_hint_for_a_deleted_target_says_that_a_restart_restores_everything() {
     let world = filled(&["Moth"]);
-    world.run("col backup Moth").with(0);
+    world.run("col backup Moth").succeeds();
     let restore = format!("col restore --latest Moth --name Back {ONE_BY_ONE}");
     world.run_killed(&restore, 3, BATCHES, Moment::After);
     world.store().restore(&shop().store().snapshot());
     let resume = format!("jobs resume {}", world.unfinished().unwrap());
     let said = world
         .run(&resume)
-        .with(8)
+        .exits(Exit::Mismatch)
         .assert_has("` to restore everything again")
         .stderr
         .clone();
-    world.run(&printed(&said, "jobs resume")).with(0);
+    world.run(&printed(&said, "jobs resume")).succeeds();
     assert_eq!(world.store().count("Back"), 10);
 }
 
@@ -97,7 +100,7 @@ fn a_note_names_the_collections_of_the_schema_that_are_not_created() {
     write_json(&world, "newts.json", &animals("Newt", 2).into());
     let ended = world.run("col restore newts.json --schema pond.schema.json");
     ended
-        .with(0)
+        .succeeds()
         .assert_has("does not create: `Snail`, `Toad`\n");
     assert_eq!(world.store().collections(), ["Newt"]);
 }

@@ -1,7 +1,7 @@
 //! A server that has dropped a setting, and descriptions that differ.
 
 use serde_json::{Value, json};
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 use super::shop;
 
@@ -26,7 +26,7 @@ fn a_dropped_setting_that_only_tunes_speed_is_a_warning() {
         json!({"vectorIndexConfig": {"xq": {"enabled": false, "bits": 3}}}),
     ] {
         let (world, ended) = restore_with(settings);
-        ended.with(0).assert_has("only tune its speed");
+        ended.succeeds().assert_has("only tune its speed");
         assert_eq!(world.store().count("Lamps"), 3);
     }
 }
@@ -40,7 +40,7 @@ fn any_other_dropped_setting_is_refused() {
         json!({"invertedIndexConfig": {"stemming": "en"}}),
     ] {
         let (world, ended) = restore_with(settings);
-        ended.with(14).assert_has("found null");
+        ended.exits(Exit::Incompatible).assert_has("found null");
         assert!(world.store().collections().is_empty());
     }
 }
@@ -48,7 +48,7 @@ fn any_other_dropped_setting_is_refused() {
 #[test]
 fn a_zero_that_the_server_leaves_out_is_no_difference() {
     let (_, ended) = restore_with(json!({"invertedIndexConfig": {"bm25": {"b": 0, "k1": 1.2}}}));
-    assert!(!ended.with(0).stderr.contains("bm25"));
+    assert!(!ended.succeeds().stderr.contains("bm25"));
 }
 
 #[test]
@@ -64,9 +64,9 @@ fn a_description_never_stops_a_merge() {
             )
             .unwrap();
         }
-        world.run("col create own-parcel.schema.json").with(0);
+        world.run("col create own-parcel.schema.json").succeeds();
         let merged = world.run("col restore own-parcels.json --merge --force");
-        merged.with(0).assert_has("keeps its settings");
+        merged.succeeds().assert_has("keeps its settings");
         assert_eq!(world.store().count("Parcel"), 2);
     }
 }

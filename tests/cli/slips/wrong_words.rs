@@ -1,14 +1,14 @@
 //! A wrong word in a command gets a hint that leads to what was meant, and never to a larger deletion.
 
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::{create_with_tenants, filled, send, use_profile};
 
 /// The hint of a command that ends with this exit code.
 #[track_caller]
-fn hint(world: &World, words: &str, code: i32) -> String {
-    let said = world.run(words).with(code).stderr;
+fn hint(world: &World, words: &str, code: Exit) -> String {
+    let said = world.run(words).exits(code).stderr;
     let (_, hint) = said.split_once("hint: ").expect(&said);
     hint.to_owned()
 }
@@ -16,45 +16,61 @@ fn hint(world: &World, words: &str, code: i32) -> String {
 #[test]
 fn a_target_after_an_archive_is_refused_in_any_spelling_before_a_write() {
     let world = filled(&["Article"]);
-    let archive = world.run("col backup Article").with(0).path();
+    let archive = world.run("col backup Article").succeeds().path();
     let merge = format!("col restore --merge --force {}", archive.display());
     for name in ["staging", "Staging", "cafe", "my_full_copy"] {
-        let hint = hint(&world, &format!("{merge} {name}"), 10);
+        let hint = hint(&world, &format!("{merge} {name}"), Exit::NotFound);
         assert!(hint.contains(&format!("--name {name}")), "{hint}");
         assert_eq!(world.writes(), [""; 0]);
     }
     for invalid in ["my-copy", "2nd"] {
-        let hint = hint(&world, &format!("{merge} {invalid}"), 10);
+        let hint = hint(&world, &format!("{merge} {invalid}"), Exit::NotFound);
         assert!(hint.contains("--name <NEW>"), "{hint}");
         assert_eq!(world.writes(), [""; 0]);
     }
-    assert!(!hint(&world, &format!("{merge} cafe --from backups"), 10).contains("--name"));
-    let others = world.run(&format!("{merge} gone.json")).with(10);
+    assert!(
+        !hint(
+            &world,
+            &format!("{merge} cafe --from backups"),
+            Exit::NotFound
+        )
+        .contains("--name")
+    );
+    let others = world
+        .run(&format!("{merge} gone.json"))
+        .exits(Exit::NotFound);
     others.assert_says("done: restore of `Article`");
 }
 
 #[test]
 fn a_merge_is_refused_if_a_folder_or_a_file_has_the_name_of_its_target() {
     let world = filled(&["Article"]);
-    let archive = world.run("col backup Article").with(0).path();
+    let archive = world.run("col backup Article").succeeds().path();
     let merge = format!("col restore --merge --force {}", archive.display());
     std::fs::create_dir(world.at("staging")).unwrap();
     std::fs::write(world.at("Notes"), "ask about the seeds").unwrap();
     for name in ["staging", "Notes"] {
-        let hint = hint(&world, &format!("{merge} {name}"), 14);
+        let hint = hint(&world, &format!("{merge} {name}"), Exit::Incompatible);
         assert!(hint.contains(&format!("--name {name}")), "{hint}");
         assert_eq!(world.writes(), [""; 0]);
     }
-    let with_own_hint = hint(&world, &format!("{merge} staging"), 14);
+    let with_own_hint = hint(&world, &format!("{merge} staging"), Exit::Incompatible);
     assert!(
         with_own_hint.starts_with("if it holds archives"),
         "{with_own_hint}"
     );
     assert!(with_own_hint.contains("leave it out"), "{with_own_hint}");
     assert!(
-        !hint(&world, "col restore --merge --force staging Notes", 14).contains("as the target")
+        !hint(
+            &world,
+            "col restore --merge --force staging Notes",
+            Exit::Incompatible
+        )
+        .contains("as the target")
     );
-    let others = world.run(&format!("{merge} ./staging")).with(14);
+    let others = world
+        .run(&format!("{merge} ./staging"))
+        .exits(Exit::Incompatible);
     others.assert_says("done: restore of `Article`");
 }
 
@@ -71,7 +87,7 @@ fn an_empty_list_is_not_answered_with_the_advice_to_select_everything() {
         "backups prune",
     ] {
         assert_eq!(
-            hint(&world, &format!("{words} @none --force"), 2),
+            hint(&world, &format!("{words} @none --force"), Exit::Usage),
             "check the command or the variable that wrote the list\n"
         );
     }
@@ -91,7 +107,7 @@ fn no_hint_drops_a_flag_that_limits_a_deletion() {
         ("backups prune --keep-last 1O", "leave"),
         ("backups prune --keep-within 0d", "leave"),
     ] {
-        let hint = hint(&world, words, 2);
+        let hint = hint(&world, words, Exit::Usage);
         assert!(!hint.contains(harmful), "{words}: {hint}");
     }
 }
@@ -100,33 +116,37 @@ fn no_hint_drops_a_flag_that_limits_a_deletion() {
 fn a_replacement_of_one_tenant_is_not_told_to_delete_the_collection() {
     let world = filled(&[]);
     create_with_tenants(&world, "Shop", &["north", "south"]);
-    world.run("col backup --all").with(0);
-    world.run("col rm Shop --force").with(0);
+    world.run("col backup --all").succeeds();
+    world.run("col rm Shop --force").succeeds();
     let schema = json!({"class": "Shop", "multiTenancyConfig": {"enabled": true}});
     send(&world, "POST", "schema", &schema);
     let replace = "col restore --all --replace --force";
-    assert!(hint(&world, replace, 14).contains("col rm Shop"));
-    let hint = hint(&world, &format!("{replace} --tenant north"), 14);
+    assert!(hint(&world, replace, Exit::Incompatible).contains("col rm Shop"));
+    let hint = hint(
+        &world,
+        &format!("{replace} --tenant north"),
+        Exit::Incompatible,
+    );
     assert!(!hint.contains("col rm"), "{hint}");
 }
 
 #[test]
 fn a_replacement_of_named_collections_is_not_told_to_take_all() {
     let world = filled(&["Article", "Author"]);
-    world.run("col backup Article").with(0);
-    world.run("col backup Author").with(0);
+    world.run("col backup Article").succeeds();
+    world.run("col backup Author").succeeds();
     let ended = world.run("col restore --run latest Article Author --replace");
     assert!(ended.has("hint: ") && !ended.has("--all"), "{ended:#?}");
 }
 
 #[test]
 fn a_key_in_the_wrong_table_is_sent_to_its_own() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
     for (key, table) in [("cluster_label", "backup"), ("on_failure", "hooks")] {
         let text = format!("[profile.default]\n{key} = 'x'\n");
         std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
-        let hint = hint(&world, "col ls", 2);
+        let hint = hint(&world, "col ls", Exit::Usage);
         assert!(
             hint.contains(&format!("`[profile.default.{table}]`")),
             "{hint}"
@@ -136,7 +156,11 @@ fn a_key_in_the_wrong_table_is_sent_to_its_own() {
 
 #[test]
 fn the_output_flag_of_a_backup_leads_a_restore_to_from() {
-    let hint = hint(&World::with(0), "col restore --latest Author -o vault", 2);
+    let hint = hint(
+        &World::with_objects(0),
+        "col restore --latest Author -o vault",
+        Exit::Usage,
+    );
     assert!(hint.starts_with("--from "), "{hint}");
 }
 
@@ -155,7 +179,7 @@ fn a_flag_that_needs_another_is_named_without_those_of_the_profile() {
             "--block-writes needs --backup-to",
         ),
     ] {
-        let ended = world.run(&format!("col {words}")).with(2);
+        let ended = world.run(&format!("col {words}")).exits(Exit::Usage);
         assert!(ended.has(expected) && !ended.has("--from"), "{ended:#?}");
     }
 }
@@ -163,7 +187,7 @@ fn a_flag_that_needs_another_is_named_without_those_of_the_profile() {
 #[test]
 fn a_collection_without_archives_gets_a_suggestion_unless_the_command_deletes() {
     let world = filled(&["Article", "Author"]);
-    world.run("col backup --all").with(0);
+    world.run("col backup --all").succeeds();
     for (words, expected) in [
         ("--latest Articel", "did you mean `Article`?"),
         ("latest:Articel", "did you mean `Article`?"),
@@ -174,7 +198,7 @@ fn a_collection_without_archives_gets_a_suggestion_unless_the_command_deletes() 
         ),
         ("--latest Articel --replace", "run `elysiactl backups ls"),
     ] {
-        let hint = hint(&world, &format!("col restore {words}"), 10);
+        let hint = hint(&world, &format!("col restore {words}"), Exit::NotFound);
         assert!(hint.starts_with(expected), "{words}: {hint}");
     }
 }
@@ -183,12 +207,12 @@ fn a_collection_without_archives_gets_a_suggestion_unless_the_command_deletes() 
 fn a_misspelt_tenant_gets_a_suggestion_unless_the_command_deletes() {
     let world = filled(&[]);
     create_with_tenants(&world, "Shop", &["north", "south"]);
-    world.run("col backup Shop").with(0);
+    world.run("col backup Shop").succeeds();
     for (flag, is_suggested) in [("--name S2", true), ("--replace", false)] {
         let hint = hint(
             &world,
             &format!("col restore --latest Shop --tenant North {flag}"),
-            10,
+            Exit::NotFound,
         );
         assert_eq!(hint.contains("`north`"), is_suggested, "{hint}");
     }
@@ -201,12 +225,12 @@ fn a_check_of_an_archive_is_sent_to_verify() {
         let ended = world.run(&format!("col check {archive}"));
         ended.assert_says(&format!("`elysiactl col verify {archive}"));
     }
-    world.run("col check latest").with(0);
+    world.run("col check latest").succeeds();
 }
 
 #[test]
 fn a_flag_of_another_command_leads_to_the_words_of_this_one() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     for (words, expected) in [
         ("restore vault --all", "write --from vault;"),
         ("restore --all s3://b/f --verify", "write --from s3://b/f;"),
@@ -223,7 +247,7 @@ fn a_flag_of_another_command_leads_to_the_words_of_this_one() {
             "col clear --delete-schema --backup-to",
         ),
     ] {
-        let hint = hint(&world, &format!("col {words}"), 2);
+        let hint = hint(&world, &format!("col {words}"), Exit::Usage);
         assert!(hint.contains(expected), "{words}: {hint}");
     }
 }
@@ -236,7 +260,9 @@ fn a_folder_with_a_subfolder_for_each_night_leads_to_the_last_one() {
         "backups/2026-03-02",
         "deep/2026/03/02",
     ] {
-        world.run(&format!("col backup --all -o {folder}")).with(0);
+        world
+            .run(&format!("col backup --all -o {folder}"))
+            .succeeds();
     }
     std::fs::create_dir(world.at("backups/2026-03-03")).unwrap();
     let last = "--from backups/2026-03-02";
@@ -246,18 +272,18 @@ fn a_folder_with_a_subfolder_for_each_night_leads_to_the_last_one() {
         ("col restore latest:Article --from backups", last),
         ("col restore --all --from deep", "--from deep/2026/03/02"),
     ] {
-        let hint = hint(&world, words, 10);
+        let hint = hint(&world, words, Exit::NotFound);
         assert!(hint.trim_end().ends_with(expected), "{words}: {hint}");
     }
     world
         .run("backups ls --from backups")
-        .with(0)
+        .succeeds()
         .assert_says(last);
     let check = world
         .run("backups check Article --from backups --max-age 1d")
-        .with(13);
+        .exits(Exit::Difference);
     check.assert_says(last);
 
-    world.run("col backup --all -o backups").with(0);
-    assert!(!world.run("backups ls").with(0).has("subfolder"));
+    world.run("col backup --all -o backups").succeeds();
+    assert!(!world.run("backups ls").succeeds().has("subfolder"));
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use elysiactl::sandbox::{Fault, Rule, Settings, Store, When};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 use crate::drill::fixture::lines;
@@ -44,7 +44,9 @@ fn source() -> World {
     post(&world, "users/db/old/deactivate", &json!({}));
     let body = json!({"roles": ["reader"], "groupType": "oidc"});
     post(&world, "authz/groups/team%2Fa/assign", &body);
-    let ended = world.run("col backup Article -o out --with-access").with(0);
+    let ended = world
+        .run("col backup Article -o out --with-access")
+        .succeeds();
     ended.assert_says("2 roles, 2 users and 5 assignments");
     world
 }
@@ -61,7 +63,11 @@ fn diff(source: &World, target: &World, name: &str) -> String {
     let ended = source.run(&format!("col diff Article {name} {words}"));
     let found = ended.stdout.lines().filter(|it| it.contains("of access"));
     let found = found.collect::<Vec<_>>().join("\n");
-    ended.with(if found.is_empty() { 0 } else { 13 });
+    ended.exits(if found.is_empty() {
+        Exit::Done
+    } else {
+        Exit::Difference
+    });
     found
 }
 
@@ -92,20 +98,22 @@ fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
     let source = source();
     let target = with_roles();
     let restore = format!("{} --new-keys-to keys.json", restore(&source));
-    let planned = target.run(&format!("{restore} --dry-run --json")).with(0);
+    let planned = target
+        .run(&format!("{restore} --dry-run --json"))
+        .succeeds();
     let added = &lines(&planned, "plan")[0]["access_added"];
     assert_eq!(added.as_array().unwrap().len(), 9);
     assert_eq!(target.store().key_of("shop"), None);
 
-    let ended = target.run(&format!("{restore} -vv")).with(0);
+    let ended = target.run(&format!("{restore} -vv")).succeeds();
     ended.assert_says("added 2 roles, 2 users, 5 assignments");
     assert_keys(&target, &target, &format!("{ended:?}"));
     assert_eq!(diff(&source, &target, "Article"), "");
     let archive = source.at(&format!("out/{}", source.archives("out")[0]));
     let words = format!("col diff {archive} Article --with-access");
-    target.run(&words).with(0);
+    target.run(&words).succeeds();
     add_role(&target, "more", "delete_data", "*");
-    let found = target.run(&words).with(13).stdout;
+    let found = target.run(&words).exits(Exit::Difference).stdout;
     assert!(found.contains("role `more` is only in B"), "{found}");
 }
 
@@ -114,12 +122,12 @@ fn a_restore_brings_roles_users_and_assignments_with_new_keys() {
 fn users_wait_for_a_file_for_their_keys() {
     let source = source();
     let target = with_roles();
-    let ended = target.run(&restore(&source)).with(3);
+    let ended = target.run(&restore(&source)).exits(Exit::Incomplete);
     ended.assert_says("only with --new-keys-to");
     assert_eq!(target.store().count("Article"), 3);
     assert!(diff(&source, &target, "Article").contains("user `shop` is only in A"));
     let again = format!("{} --resume --new-keys-to keys.json", restore(&source));
-    target.run(&again).with(0);
+    target.run(&again).succeeds();
     assert_keys(&target, &target, "");
     assert_eq!(diff(&source, &target, "Article"), "");
 }
@@ -134,7 +142,7 @@ fn a_copy_lets_permissions_follow_the_new_name_and_removes_nothing() {
     let grpc = target.sandbox.grpc_url();
     let words = format!("col copy Article New --target-url {url} --target-grpc-url {grpc}");
     let ended = source.run(&format!("{words} --with-access --new-keys-to keys.json"));
-    let ended = ended.with(0);
+    let ended = ended.succeeds();
     ended.assert_says("only the target has permission `delete_data`");
     assert_keys(&source, &target, &format!("{ended:?}"));
     let found = diff(&source, &target, "New");
@@ -153,7 +161,7 @@ fn no_key_is_lost_with_a_kill_or_a_reply() {
                 let target = with_roles();
                 target.run_killed(&restore, number, ("POST", path), moment);
                 let job = target.unfinished().unwrap();
-                target.run(&format!("jobs resume {job}")).with(0);
+                target.run(&format!("jobs resume {job}")).succeeds();
                 assert_keys(&target, &target, "");
                 assert_eq!(diff(&source, &target, "Article"), "");
             }
@@ -167,7 +175,7 @@ fn no_key_is_lost_with_a_kill_or_a_reply() {
         Fault::ResetAfter,
     );
     target.sandbox.faults().add(lost);
-    target.run(&restore).with(0);
+    target.run(&restore).succeeds();
     assert_keys(&target, &target, "");
 }
 
@@ -179,10 +187,12 @@ fn a_backup_that_is_resumed_by_its_id_has_the_roles() {
     let backup = "col backup Article -o second --with-access --transport rest";
     source.run_killed(backup, 1, ("GET", "/v1/objects"), Moment::After);
     let job = source.unfinished().unwrap();
-    source.run(&format!("jobs resume {job}")).with(0);
+    source.run(&format!("jobs resume {job}")).succeeds();
     let words = "col diff --from second latest Article --with-access";
-    source.run(words).with(0);
-    source.run(&words.replace("second", "out")).with(13);
+    source.run(words).succeeds();
+    source
+        .run(&words.replace("second", "out"))
+        .exits(Exit::Difference);
 }
 
 #[test]
@@ -192,15 +202,15 @@ fn what_cannot_work_is_refused_before_any_effect() {
     let restore = restore(&source);
     let refused = |world: &World, words: &str, code, reason: &str| {
         let before = world.writes();
-        world.run(words).with(code).assert_says(reason);
+        world.run(words).exits(code).assert_says(reason);
         assert_eq!(world.writes(), before, "{words}");
         assert_eq!(world.unfinished(), None, "{words}");
     };
-    let plain = World::with(1);
+    let plain = World::with_objects(1);
     let backup = "col backup --all -o new --with-access";
-    refused(&plain, backup, 14, "RBAC is not enabled");
+    refused(&plain, backup, Exit::Incompatible, "RBAC is not enabled");
     let renamed = format!("{restore} --name New");
-    refused(&plain, &renamed, 14, "RBAC is not enabled");
+    refused(&plain, &renamed, Exit::Incompatible, "RBAC is not enabled");
     assert!(!plain.path().join("new").exists());
 
     for (path, action) in [
@@ -209,22 +219,37 @@ fn what_cannot_work_is_refused_before_any_effect() {
     ] {
         let rule = Rule::new("GET", path, When::Always, support::status(403));
         source.sandbox.faults().add(rule);
-        refused(&source, backup, 12, action);
+        refused(&source, backup, Exit::Unauthorised, action);
         source.sandbox.faults().clear();
     }
     let piped = "col backup Article -o - --with-access";
-    refused(&source, piped, 2, "needs a folder");
+    refused(&source, piped, Exit::Usage, "needs a folder");
 
     let target = with_roles();
     std::fs::write(target.at("notes"), "mine").unwrap();
     let keys_to = |file: &str| format!("{restore} --new-keys-to {file}");
-    refused(&target, &keys_to("notes"), 2, "not a file with keys");
-    refused(&target, &keys_to("-"), 2, "never printed");
+    refused(
+        &target,
+        &keys_to("notes"),
+        Exit::Usage,
+        "not a file with keys",
+    );
+    refused(&target, &keys_to("-"), Exit::Usage, "never printed");
     std::fs::write(target.at("used"), r#"{"shop": "of another server"}"#).unwrap();
-    refused(&target, &keys_to("used"), 2, "has a key of `shop`");
-    source.run("col backup Article -o bare").with(0);
+    refused(
+        &target,
+        &keys_to("used"),
+        Exit::Usage,
+        "has a key of `shop`",
+    );
+    source.run("col backup Article -o bare").succeeds();
     let bare = format!("col restore --from {} latest", source.at("bare"));
-    refused(&target, &format!("{bare} --with-access"), 10, "no roles");
+    refused(
+        &target,
+        &format!("{bare} --with-access"),
+        Exit::NotFound,
+        "no roles",
+    );
 }
 
 #[test]
@@ -235,14 +260,14 @@ fn a_job_that_its_target_refuses_adds_no_user() {
     let flags = "--merge --force --new-keys-to keys.json";
     let ended = target
         .run(&format!("{} {flags}", restore(&source)))
-        .with(14);
+        .exits(Exit::Incompatible);
     ended.assert_says("nothing was written");
     let url = target.sandbox.url();
     let grpc = target.sandbox.grpc_url();
     let copy = format!("col copy Article Article --target-url {url} --target-grpc-url {grpc}");
     source
         .run(&format!("{copy} --with-access {flags}"))
-        .with(14);
+        .exits(Exit::Incompatible);
     assert_eq!(target.store().key_of("shop"), None);
 }
 
@@ -261,9 +286,12 @@ fn a_permission_on_a_group_without_a_name_is_refused() {
     let says = "cannot be restored or copied";
     source
         .run("col backup Article -o out --with-access")
-        .with(0)
+        .succeeds()
         .assert_says(says);
-    target.run(&restore(&source)).with(3).assert_says(says);
+    target
+        .run(&restore(&source))
+        .exits(Exit::Incomplete)
+        .assert_says(says);
     let found = diff(&source, &target, "Article");
     assert!(
         found.contains("group ``") && !found.contains("team"),
@@ -282,7 +310,7 @@ fn damage_in_the_file_of_roles_fails_a_verification_and_a_check() {
     for words in ["col verify latest --from out", "backups check --from out"] {
         world
             .run(words)
-            .with(13)
+            .exits(Exit::Difference)
             .assert_says("the roles and users of run");
     }
 }

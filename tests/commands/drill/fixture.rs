@@ -35,7 +35,7 @@ pub fn library(objects: usize) -> World {
 pub fn back_up(world: &World) {
     world
         .run("col backup --all --activate-tenants -o out")
-        .with(0);
+        .succeeds();
 }
 
 #[track_caller]

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{RequestInfo, Rule, When};
 use rustix::process::Signal;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::drill::fixture::{assert_clean, back_up, library, lines, spare};
 
@@ -17,7 +17,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
     for name in ["Book", "Shop"] {
         let (clean, drill) = spare(&source);
         let drill = format!("{drill} {name} --workers 1");
-        clean.run(&drill).with(0);
+        clean.run(&drill).succeeds();
         let requests = clean.sandbox.requests();
         let kind = |it: &RequestInfo| {
             let path = it.path.split('?').next().unwrap();
@@ -43,7 +43,7 @@ fn a_drill_that_is_killed_at_any_stage_leaves_nothing_after_a_resume_or_a_cancel
                 world.run_killed(&drill, number, ("", "/v1"), Moment::After);
                 with_scratch += usize::from(!world.store().collections().is_empty());
                 if let Some(job) = world.unfinished() {
-                    let ended = world.run(&format!("jobs {verb} {job}")).with(0);
+                    let ended = world.run(&format!("jobs {verb} {job}")).succeeds();
                     assert_eq!(ended.stdout.contains("passed"), verb == "resume");
                 }
                 assert_clean(&world);
@@ -66,9 +66,9 @@ fn a_resume_continues_the_restore_and_then_drills_the_other_groups() {
     let job = world.unfinished().unwrap();
     world
         .run(&format!("{drill} Book"))
-        .with(8)
+        .exits(Exit::Mismatch)
         .assert_says("earlier drill");
-    let ended = world.run(&format!("jobs resume {job} --json")).with(0);
+    let ended = world.run(&format!("jobs resume {job} --json")).succeeds();
     assert_eq!(lines(&ended, "drill").len(), 3);
     assert_eq!(world.sandbox.count("DELETE", "/v1/schema"), 3);
     assert_clean(&world);
@@ -77,31 +77,31 @@ fn a_resume_continues_the_restore_and_then_drills_the_other_groups() {
 #[test]
 #[ignore = "thorough"]
 fn the_next_drill_replaces_an_unfinished_one_of_older_archives() {
-    let source = World::with(4);
+    let source = World::with_objects(4);
     back_up(&source);
     let (world, drill) = spare(&source);
     world.run_killed(&drill, 1, BATCH, Moment::After);
     source.store().fill("Article", 3, 4, 2);
     back_up(&source);
-    let ended = world.run(&format!("{drill} --resume --json")).with(0);
+    let ended = world.run(&format!("{drill} --resume --json")).succeeds();
     assert_eq!(lines(&ended, "drill")[0]["objects"], 7);
     assert_clean(&world);
 }
 
 #[test]
 fn what_a_lost_job_has_left_is_not_backed_up_and_needs_a_restart() {
-    let source = World::with(4);
+    let source = World::with_objects(4);
     back_up(&source);
     let (world, drill) = spare(&source);
     world.run_killed(&drill, 1, BATCH, Moment::After);
     std::fs::remove_dir_all(world.state_dir()).unwrap();
-    world.run("col backup --all").with(10);
+    world.run("col backup --all").exits(Exit::NotFound);
     world
         .run(&format!("{drill} --resume"))
-        .with(8)
+        .exits(Exit::Mismatch)
         .assert_says("--restart");
     assert_eq!(world.store().collections().len(), 1);
-    world.run(&format!("{drill} --restart")).with(0);
+    world.run(&format!("{drill} --restart")).succeeds();
     assert_clean(&world);
 }
 
@@ -115,15 +115,15 @@ fn a_signal_or_a_refusal_deletes_the_scratch_collections_at_once() {
     running.signal(Signal::TERM);
     running.says("stopping");
     world.sandbox.faults().release();
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     assert_eq!(world.store().collections(), [""; 0]);
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs resume {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).succeeds();
     assert_clean(&world);
 
     let refusal = support::status(501);
     let rule = Rule::new(BATCH.0, BATCH.1, When::Always, refusal);
     world.sandbox.faults().add(rule);
-    world.run(&drill).with(7);
+    world.run(&drill).exits(Exit::TargetRefused);
     assert_clean(&world);
 }

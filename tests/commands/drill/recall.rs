@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 use crate::drill::fixture::{assert_clean, back_up, insert, lines, spare};
 
@@ -47,7 +47,7 @@ fn an_exact_server_has_full_recall_for_every_metric_over_both_protocols() {
     for transport in ["rest", "grpc"] {
         let (world, drill) = spare(&source);
         let ended = world.run(&format!("{drill} --json --transport {transport}"));
-        let found = &lines(&ended.with(0), "drill")[0]["vectors"];
+        let found = &lines(&ended.succeeds(), "drill")[0]["vectors"];
         let found = found.as_array().unwrap().iter();
         let found = found.map(|it| json!([it["distance"], it["searches"], it["recall"]]));
         let mut expected = METRICS.map(|metric| json!([metric, 29, 1.0])).to_vec();
@@ -59,21 +59,25 @@ fn an_exact_server_has_full_recall_for_every_metric_over_both_protocols() {
 #[test]
 #[ignore = "thorough"]
 fn a_server_that_finds_half_of_the_neighbours_fails_only_below_the_minimum() {
-    let source = World::with(130);
+    let source = World::with_objects(130);
     back_up(&source);
     let (world, drill) = spare(&source);
     let drill = format!("{drill} --transport grpc");
     // The object itself, and five others.
     let rule = Rule::grpc("Search", When::Always, Fault::ShortPage(6));
     world.sandbox.faults().add(rule);
-    let ended = world.run(&format!("{drill} --json")).with(0);
+    let ended = world.run(&format!("{drill} --json")).succeeds();
     let found = &lines(&ended, "drill")[0];
     assert_eq!(found["recall"], 0.5);
     assert_eq!(found["vectors"][0]["searches"], 100);
-    let ended = world.run(&format!("{drill} --min-recall 0.6")).with(13);
+    let ended = world
+        .run(&format!("{drill} --min-recall 0.6"))
+        .exits(Exit::Difference);
     ended.assert_says("recall@10 is 0.500, below --min-recall 0.6");
     assert_clean(&world);
     let check = source.run("backups check --from out --max-drill-age 1d");
-    check.with(13);
-    world.run(&format!("{drill} --min-recall 90")).with(2);
+    check.exits(Exit::Difference);
+    world
+        .run(&format!("{drill} --min-recall 90"))
+        .exits(Exit::Usage);
 }

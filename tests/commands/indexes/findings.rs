@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Object, Store};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 use uuid::Uuid;
 
 use super::{back_up, world_with};
@@ -36,14 +36,14 @@ fn near_duplicates_in_hfresh_are_no_damage_and_hide_none() {
     let ids = set_vectors(world.store(), 60, |at| [1.0, at as f32 / 2e3, 0.0, 0.0]);
     let restore = back_up(&world, "") + " --verify --switch-alias Live";
     world.store().add_alias("Live", "Article");
-    let ended = world.run(&format!("{restore} --force")).with(0);
+    let ended = world.run(&format!("{restore} --force")).succeeds();
     ended.assert_has("could not be checked, because near-duplicates");
     assert_ne!(world.store().aliases()["Live"], "Article");
     assert_eq!(rewrites(&world), 0);
 
     world.store().unindex("Article", "", &ids[110..], None);
     world.store().advance_clock(Duration::from_mins(2));
-    let ended = world.run("col check Article").with(13);
+    let ended = world.run("col check Article").exits(Exit::Difference);
     ended.assert_has("missing from the index: 10 objects by vector");
 }
 
@@ -51,23 +51,26 @@ fn near_duplicates_in_hfresh_are_no_damage_and_hide_none() {
 #[ignore = "thorough"]
 fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
     for (duplicates, tries) in [(40, 1), (0, 3)] {
-        let world = World::with(60);
+        let world = World::with_objects(60);
         let ids = set_vectors(world.store(), duplicates, |_| [1.0, 0.0, 0.0, 0.0]);
         let restore = back_up(&world, "");
         let store = world.store().clone();
         world.at_request(1, FLUSH, move || store.cut_off("Copy", "", &ids[58..]));
-        let ended = world.run(&format!("{restore} --verify")).with(0);
+        let ended = world.run(&format!("{restore} --verify")).succeeds();
         ended.assert_has(&format!("{UNREACHED}: 2 objects"));
         let cause = "40 objects have the same vector";
         assert_eq!(ended.has(cause), duplicates > 0, "{ended:#?}");
         assert_eq!(rewrites(&world), 2 * tries);
 
         world.store().advance_clock(Duration::from_mins(2));
-        let ended = world.run("col check Copy").with(13);
+        let ended = world.run("col check Copy").exits(Exit::Difference);
         ended.assert_has(&format!("{UNREACHED}: 2 objects by vector"));
         assert_eq!(ended.has(cause), duplicates > 0, "{ended:#?}");
         assert_eq!(ended.has("--repair"), duplicates == 0, "{ended:#?}");
-        let lines = world.run("col check Copy --json").with(13).json();
+        let lines = world
+            .run("col check Copy --json")
+            .exits(Exit::Difference)
+            .json();
         assert_eq!(
             lines.iter().filter(|it| it["is_indexed"] == true).count(),
             2
@@ -79,7 +82,9 @@ fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
         world.at_request(1, FLUSH, move || {
             store.advance_clock(Duration::from_mins(2))
         });
-        let ended = world.run("col check Copy --repair --force").with(13);
+        let ended = world
+            .run("col check Copy --repair --force")
+            .exits(Exit::Difference);
         assert_eq!(ended.has(cause), duplicates > 0, "{ended:#?}");
         assert_eq!(rewrites(&world), 4 * tries);
     }
@@ -88,7 +93,7 @@ fn objects_that_duplicates_cut_off_are_rewritten_once_and_fail_no_restore() {
 #[test]
 #[ignore = "thorough"]
 fn a_drill_calls_low_recall_no_difference() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     back_up(&world, "");
     let store = world.store().clone();
     world.at_request(1, FLUSH, move || {
@@ -97,7 +102,7 @@ fn a_drill_calls_low_recall_no_difference() {
         store.cut_off(&scratch.unwrap(), "", &ids);
     });
     let ended = world.run("backups drill --from out --same-cluster --min-recall 0.9");
-    let ended = ended.with(13);
+    let ended = ended.exits(Exit::Difference);
     ended.assert_has("failed: drill");
     ended.assert_has(&format!("the missed neighbours are {UNREACHED}"));
     assert!(!ended.has("difference"), "{ended:#?}");
@@ -109,10 +114,12 @@ fn the_plan_says_that_the_order_by_time_changes() {
         let world = world_with(&json!({"invertedIndexConfig": {"indexTimestamps": is_indexed}}));
         world.store().fill("Article", 3, 4, 1);
         for words in [back_up(&world, ""), "col copy Article Copy".to_owned()] {
-            let ended = world.run(&format!("{words} --dry-run")).with(0);
+            let ended = world.run(&format!("{words} --dry-run")).succeeds();
             assert_eq!(ended.has("`indexTimestamps`"), is_indexed, "{ended:#?}");
         }
-        let ended = world.run("backups drill --from out --same-cluster").with(0);
+        let ended = world
+            .run("backups drill --from out --same-cluster")
+            .succeeds();
         assert!(!ended.has("`indexTimestamps`"), "{ended:#?}");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Object, Settings, Store, sample_definition};
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::back_up;
 
@@ -59,7 +59,7 @@ fn damaged_cluster(version: &str) -> (World, String) {
         .into();
     store.put("Article", "", id, Some(object));
     let restore = back_up(&world, "");
-    assert!(!world.run(&restore).with(0).has(WAIT));
+    assert!(!world.run(&restore).succeeds().has(WAIT));
     store.unindex("Copy", "", &[id], None);
     (world, format!("{restore} --merge --force --resume -v"))
 }
@@ -71,18 +71,18 @@ fn after_a_repair_by_coordinates_every_attempt_waits_for_the_cleanup() {
     let first = world.start(&merge);
     first.says(WAIT);
     first.signal(Signal::INT);
-    first.wait().with(4);
+    first.wait().exits(Exit::Interrupted);
     assert_eq!(world.store().unfindable("Copy"), []);
     let second = world.start(&merge);
     second.says(WAIT);
     world.store().advance_clock(Duration::from_mins(6));
-    second.wait().with(0);
+    second.wait().succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_server_that_keeps_replaced_coordinates_needs_no_cleanup() {
     let (world, merge) = damaged_cluster("1.40.0");
-    assert!(!world.run(&merge).with(0).has(WAIT));
+    assert!(!world.run(&merge).succeeds().has(WAIT));
     assert_eq!(world.store().unfindable("Copy"), []);
 }

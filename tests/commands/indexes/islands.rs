@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Rule, Settings, When, sample_definition};
 use serde_json::json;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 use uuid::Uuid;
 
 use super::{back_up, world_with};
@@ -68,7 +68,7 @@ fn a_disturbed_restore_repairs_an_island_that_hides_objects_of_earlier_batches()
     let (world, ids) = world_with_limit(10_000);
     let restore = back_up(&world, "");
     disturb(&world, &ids, 20..25, false);
-    let ended = world.run(&format!("{restore} --batch-size 10")).with(0);
+    let ended = world.run(&format!("{restore} --batch-size 10")).succeeds();
     assert_has_no_island(&world, "Copy", &ids);
     ended.assert_has("the server's index lacked 5 objects;");
     let repeated = ["indexed again", "written again", "of the search"];
@@ -86,7 +86,7 @@ fn an_island_in_a_large_graph_is_found_by_a_sample_or_after_a_lost_write() {
         let (world, ids) = world_with_limit(100);
         let restore = back_up(&world, "--batch-size 10");
         disturb(&world, &ids, hidden, has_hole);
-        world.run(&format!("{restore} --batch-size 10")).with(0);
+        world.run(&format!("{restore} --batch-size 10")).succeeds();
         assert_has_no_island(&world, "Copy", &ids);
     }
 }
@@ -98,9 +98,11 @@ fn a_check_counts_the_objects_that_an_island_hides_and_repairs_the_island() {
     let store = world.store();
     store.split_graph("Article", "", &ids[110..], &ids[20..25]);
     store.advance_clock(Duration::from_mins(2));
-    let ended = world.run("col check Article").with(13);
+    let ended = world.run("col check Article").exits(Exit::Difference);
     ended.assert_has("not reached by a search: 5 objects");
-    let ended = world.run("col check Article --repair --force -v").with(0);
+    let ended = world
+        .run("col check Article --repair --force -v")
+        .succeeds();
     ended.assert_has("round 1 of the search in `Article`: 5 objects missed, 0 still missed");
     ended.assert_has("round 2 of the search in `Article`: no object missed");
     assert_counts_rewrites(&world, &ended);
@@ -112,11 +114,11 @@ fn a_check_counts_the_objects_that_an_island_hides_and_repairs_the_island() {
 fn a_merge_counts_the_neighbours_that_it_writes_again() {
     let (world, ids) = world_with_limit(10_000);
     let restore = back_up(&world, "");
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     world.store().unindex("Copy", "", &ids[..2], None);
     world.store().cut_off("Copy", "", &ids[2..8]);
     let merge = format!("{restore} --merge --on-conflict skip --force");
-    assert_counts_rewrites(&world, &world.run(&merge).with(0));
+    assert_counts_rewrites(&world, &world.run(&merge).succeeds());
 }
 
 #[test]
@@ -139,7 +141,7 @@ fn a_check_says_why_a_graph_gets_no_check_for_islands() {
     ] {
         let world = world_with(&json!({"vectorIndexType": kind, "vectorIndexConfig": index}));
         world.store().fill("Article", 3, 4, 1);
-        let ended = world.run("col check Article").with(0);
+        let ended = world.run("col check Article").succeeds();
         assert_eq!(ended.has(UNCHECKED), why.is_some(), "{ended:#?}");
         assert!(why.is_none_or(|why| ended.has(why)), "{ended:#?}");
     }
@@ -172,9 +174,9 @@ fn a_job_names_an_unchecked_graph_only_after_an_outage() {
             .extend(settings.as_object().unwrap().clone());
         world.store().create(&definition).unwrap();
         world.store().fill("Article", OBJECTS, 4, 1);
-        world.run("col check Article").with(0).assert_has(why);
+        world.run("col check Article").succeeds().assert_has(why);
         let restore = back_up(&world, "--batch-size 60");
-        let calm = world.run(&format!("{restore}Calm --verify")).with(0);
+        let calm = world.run(&format!("{restore}Calm --verify")).succeeds();
         assert!(!calm.has(UNCHECKED), "{calm:#?}");
         let outage = Rule::new(
             "POST",
@@ -183,7 +185,7 @@ fn a_job_names_an_unchecked_graph_only_after_an_outage() {
             support::unavailable(),
         );
         world.sandbox.faults().add(outage);
-        let ended = world.run(&restore).with(0);
+        let ended = world.run(&restore).succeeds();
         assert_eq!(ended.has(UNCHECKED), !is_sampled, "{ended:#?}");
     }
 }

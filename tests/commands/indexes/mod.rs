@@ -26,5 +26,8 @@ fn world_with(settings: &Value) -> World {
 /// Makes an archive, and returns the command that restores it as `Copy`.
 fn back_up(world: &World, flags: &str) -> String {
     let ended = world.run(&format!("col backup Article -o out {flags}"));
-    format!("col restore {} --name Copy", ended.with(0).path().display())
+    format!(
+        "col restore {} --name Copy",
+        ended.succeeds().path().display()
+    )
 }

@@ -68,7 +68,7 @@ fn the_check_continues_after_a_kill() {
     for (is_copy, holes) in sample::table(2, [false, true], holes) {
         for (hole, left) in holes {
             let (world, words) = killed_in_the_check(is_copy, hole);
-            world.run(&words).with(0);
+            world.run(&words).succeeds();
             let missed = world.store().unfindable("Copy");
             assert_eq!(missed.len(), left, "{words}: {hole}");
         }
@@ -80,7 +80,7 @@ fn the_check_continues_after_a_kill() {
 fn the_check_starts_over_if_the_server_has_restarted() {
     let (world, words) = killed_in_the_check(false, 0);
     world.store().crash(1);
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     assert_eq!(world.store().unfindable("Copy"), []);
 }
 

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Rule, When};
 use serde_json::json;
+use support::program::Exit;
 
 use super::{back_up, world_with};
 
 #[test]
 #[ignore = "thorough"]
 fn the_wait_for_the_queue_ends_although_every_other_poll_fails() {
-    for (indexed_per_poll, code) in [(0, 5), (2, 0)] {
+    for (indexed_per_poll, code) in [(0, Exit::Exhausted), (2, Exit::Done)] {
         let world = world_with(&json!({}));
         world.store().fill("Article", 6, 4, 1);
         let restore = back_up(&world, "");
@@ -18,8 +19,8 @@ fn the_wait_for_the_queue_ends_although_every_other_poll_fails() {
         let failure = support::status(502);
         let polls = Rule::new("GET", "/v1/nodes/Copy", When::Every(2), failure);
         world.sandbox.faults().add(polls);
-        let ended = world.run(&format!("{restore} --retry-for 2s")).with(code);
-        if code != 0 {
+        let ended = world.run(&format!("{restore} --retry-for 2s")).exits(code);
+        if code != Exit::Done {
             ended.assert_has("the server does not finish the index of `Copy`");
         }
     }
@@ -31,10 +32,14 @@ fn a_queue_that_stands_still_excuses_only_the_writes_during_a_check() {
     for (has_older_miss, code, words) in [
         (
             false,
-            0,
+            Exit::Done,
             "objects that were written during the check were not checked",
         ),
-        (true, 5, "the server does not finish the index of `Article`"),
+        (
+            true,
+            Exit::Exhausted,
+            "the server does not finish the index of `Article`",
+        ),
     ] {
         let world = world_with(&json!({}));
         let store = world.store();
@@ -58,6 +63,6 @@ fn a_queue_that_stands_still_excuses_only_the_writes_during_a_check() {
         check.says("until the server has indexed");
         store.advance_clock(Duration::from_mins(2));
         write(2);
-        check.wait().with(code).assert_has(words);
+        check.wait().exits(code).assert_has(words);
     }
 }

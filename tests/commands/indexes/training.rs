@@ -80,7 +80,7 @@ fn the_target_is_trained_only_if_the_source_was() {
         for flags in ways {
             let world = source(limit, was_trained);
             let words = flags.map_or(COPY.to_owned(), |it| back_up(&world, it));
-            let ended = world.run(&format!("{words} {SMALL}")).with(0);
+            let ended = world.run(&format!("{words} {SMALL}")).succeeds();
             assert_eq!(is_trained(&world), was_trained, "{limit} {words}");
             assert!(!ended.has(HOW), "{ended:#?}");
         }
@@ -100,7 +100,7 @@ fn the_training_comes_as_soon_as_the_target_holds_the_limit() {
         let store = world.store().clone();
         let (tell, told) = mpsc::channel();
         world.at_request(1, UPDATE, move || tell.send(store.count("Copy")).unwrap());
-        world.run(&format!("{words} {SMALL}")).with(0);
+        world.run(&format!("{words} {SMALL}")).succeeds();
         assert_eq!(told.try_recv(), Ok(20));
         assert_eq!(updates(&world), 1);
         assert!(is_trained(&world));
@@ -115,7 +115,7 @@ fn a_resumed_job_counts_what_the_earlier_run_has_written() {
     let store = world.store().clone();
     let (tell, told) = mpsc::channel();
     world.at_request(1, UPDATE, move || tell.send(store.count("Copy")).unwrap());
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     assert_eq!(told.try_recv(), Ok(30));
 }
 
@@ -124,10 +124,10 @@ fn a_resumed_job_counts_what_the_earlier_run_has_written() {
 fn an_unknown_source_is_trained_only_from_the_limit_on() {
     for (limit, is_due) in [(50, true), (51, false)] {
         // The quantizer comes from a patch.
-        let world = World::with(50);
+        let world = World::with_objects(50);
         std::fs::write(world.at("patch.json"), sq(limit).to_string()).unwrap();
         let ended = world.run(&format!("{COPY} --schema-patch patch.json"));
-        assert_eq!(ended.with(0).has(HOW), !is_due);
+        assert_eq!(ended.succeeds().has(HOW), !is_due);
         assert_eq!(is_trained(&world), is_due);
 
         // The flag of the source has two possible meanings.
@@ -141,7 +141,7 @@ fn an_unknown_source_is_trained_only_from_the_limit_on() {
         let body = json!({"objects": Vec::from_iter((0..50).map(object))}).to_string();
         support::post(world.sandbox.addr(), "/v1/batch/objects", &body);
         world.store().train("Article");
-        let ended = world.run(&back_up(&world, "")).with(0);
+        let ended = world.run(&back_up(&world, "")).succeeds();
         assert_eq!(ended.has(HOW), !is_due, "{ended:#?}");
         assert_eq!(is_trained(&world), is_due);
     }
@@ -152,7 +152,7 @@ fn a_few_selected_objects_train_nothing() {
     let world = source(1_000, true);
     let id = world.store().dump("Article")[0].id;
     let ended = world.run(&format!("{} --ids {id}", back_up(&world, "")));
-    ended.with(0).assert_has(HOW);
+    ended.succeeds().assert_has(HOW);
     assert!(!is_trained(&world));
 }
 
@@ -164,7 +164,7 @@ fn an_alias_that_has_outlived_its_collection_does_not_prevent_the_training() {
     world.store().add_alias("Live", "Copy");
     support::send(world.sandbox.addr(), "DELETE", UPDATE.1, "");
     assert_eq!(world.store().aliases()["Live"], "Copy");
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert!(is_trained(&world));
 }
 
@@ -186,7 +186,7 @@ fn each_tenant_is_trained_as_in_the_source() {
             } else {
                 back_up(&world, "--activate-tenants")
             };
-            let ended = world.run(&format!("{words} --batch-size 10")).with(0);
+            let ended = world.run(&format!("{words} --batch-size 10")).succeeds();
             assert!(!ended.has(HOW), "{ended:#?}");
             assert_like_source(&world);
         }
@@ -210,7 +210,7 @@ fn a_kill_during_the_training_leaves_no_tenant_inactive_or_wrongly_trained() {
             assert_eq!(world.run_killed(&words, number, UPDATE, moment).code, None);
             assert_eq!(world.store().tenants("Copy")["a"], Activity::Cold);
             let job = world.unfinished().unwrap();
-            world.run(&format!("jobs {next} {job}")).with(0);
+            world.run(&format!("jobs {next} {job}")).succeeds();
             assert_eq!(
                 world.store().tenants("Copy"),
                 world.store().tenants("Article")
@@ -227,13 +227,13 @@ fn a_kill_during_the_training_leaves_no_tenant_inactive_or_wrongly_trained() {
 fn a_standby_follows_the_training_of_its_source() {
     let world = with_tenants(20, &["a", "b", "ct"]);
     let sync = format!("{COPY} --sync --activate-tenants");
-    world.run(&sync).with(0);
+    world.run(&sync).succeeds();
     assert_like_source(&world);
     world.store().set_activity("Article", "a", Activity::Cold);
     world.store().train("Article");
     world.store().set_activity("Article", "a", Activity::Hot);
     for _ in 0..2 {
-        world.run(&sync).with(0);
+        world.run(&sync).succeeds();
         assert_like_source(&world);
         assert_eq!(updates(&world), 2);
     }
@@ -244,7 +244,7 @@ fn a_clear_warns_only_of_a_compression_that_was_trained() {
     for (method, was_trained) in [("by-id", true), ("auto", true), ("auto", false)] {
         let world = source(20, was_trained);
         let ended = world.run(&format!("col clear Article --force --method {method}"));
-        let ended = ended.with(0);
+        let ended = ended.succeeds();
         let is_lost = was_trained && method == "auto";
         assert_eq!(ended.has("trained SQ compression"), is_lost, "{ended:#?}");
         assert_eq!(ended.has(HOW), is_lost);
@@ -265,7 +265,7 @@ fn a_clear_does_not_train_on_what_applications_write_first() {
     });
     world
         .run("col clear Article --force --method recreate")
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
     assert_eq!(world.store().definition("Article"), before);
 }
@@ -279,7 +279,7 @@ fn a_tenant_that_gets_another_name_keeps_its_state() {
         let moved = tenants[0];
         world
             .run(&format!("{restore} --tenant {moved} --tenant-for-all new"))
-            .with(0);
+            .succeeds();
         assert_eq!(is_trained(&world), is_wanted, "{moved}");
     }
 }
@@ -297,6 +297,6 @@ fn centred_rq_is_trained_by_a_restore_and_not_by_a_backup() {
     assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
 
     world.store().train("Article");
-    world.run(&back_up(&world, "")).with(0);
+    world.run(&back_up(&world, "")).succeeds();
     assert!(is_trained(&world));
 }

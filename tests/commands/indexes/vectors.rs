@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 use uuid::Uuid;
 
 use super::back_up;
@@ -47,9 +47,9 @@ fn a_restore_warns_if_a_vector_index_stays_empty() {
         (json!({"vectorIndexConfig": {"skip": true}}), 0, false),
     ] {
         let world = herbs(schema, 4, with_vector);
-        let plan = world.run(&format!("{RESTORE} --dry-run")).with(0);
+        let plan = world.run(&format!("{RESTORE} --dry-run")).succeeds();
         assert_eq!(plan.stdout.contains(NO_VECTOR), warns, "{plan:#?}");
-        let ended = world.run(RESTORE).with(0);
+        let ended = world.run(RESTORE).succeeds();
         assert_eq!(
             ended.has(&format!("warning: {NO_VECTOR}")),
             warns,
@@ -61,8 +61,8 @@ fn a_restore_warns_if_a_vector_index_stays_empty() {
 #[test]
 fn a_restore_warns_of_an_archive_that_was_made_without_vectors() {
     for flags in ["--skip-vectors", ""] {
-        let world = World::with(3);
-        let ended = world.run(&back_up(&world, flags)).with(0);
+        let world = World::with_objects(3);
+        let ended = world.run(&back_up(&world, flags)).succeeds();
         assert_eq!(ended.has(NO_VECTOR), !flags.is_empty(), "{ended:#?}");
     }
 }
@@ -71,9 +71,9 @@ fn a_restore_warns_of_an_archive_that_was_made_without_vectors() {
 fn a_check_counts_the_objects_without_a_vector() {
     for with_vector in [0, 2] {
         let world = herbs(json!({"vectorizer": "none"}), 4, with_vector);
-        world.run(RESTORE).with(0);
+        world.run(RESTORE).succeeds();
         for flags in ["", "--json"] {
-            let ended = world.run(&format!("col check Herb {flags}")).with(0);
+            let ended = world.run(&format!("col check Herb {flags}")).succeeds();
             ended.assert_has("4 objects have no vector");
             assert!(!ended.has("none is missed"), "{ended:#?}");
         }
@@ -89,7 +89,7 @@ fn a_short_restore_begins_with_a_small_write_if_the_server_computes_vectors() {
     world.at_request(2, ("POST", "/v1/batch/objects"), move || {
         sender.send(store.count("Herb")).unwrap();
     });
-    let ended = world.run(&format!("{RESTORE} --revectorize")).with(0);
+    let ended = world.run(&format!("{RESTORE} --revectorize")).succeeds();
     assert_eq!(stored.try_recv(), Ok(100));
     assert_eq!(world.store().count("Herb"), 150);
     assert!(!ended.has(NO_VECTOR), "{ended:#?}");
@@ -97,10 +97,10 @@ fn a_short_restore_begins_with_a_small_write_if_the_server_computes_vectors() {
 
 #[test]
 fn a_search_that_meets_vectors_of_two_lengths_is_not_retried() {
-    for (lengths, code) in [("6 vs 4", 3), ("0 vs 4", 0)] {
-        let world = World::with(12).over_rest();
+    for (lengths, code) in [("6 vs 4", Exit::Incomplete), ("0 vs 4", Exit::Done)] {
+        let world = World::with_objects(12).over_rest();
         world.store().advance_clock(Duration::from_mins(2));
-        world.run("col check Article").with(0);
+        world.run("col check Article").succeeds();
         let last_search = world.sandbox.count("POST", "/v1/graphql") as u64;
         let words = format!("vector search: {lengths}: vector lengths don't match");
         let failure = Fault::Status {
@@ -111,7 +111,7 @@ fn a_search_that_meets_vectors_of_two_lengths_is_not_retried() {
         let once = When::Nth(last_search..=last_search);
         let faults = world.sandbox.faults();
         let rule = faults.add(Rule::new("POST", "/v1/graphql", once, failure));
-        world.run("col check Article").with(code);
+        world.run("col check Article").exits(code);
         assert_eq!(faults.struck(rule), 1);
     }
 }
@@ -123,7 +123,7 @@ fn a_repair_reports_a_vector_of_another_length_and_ends() {
         "new node has a multi vector with length 6 at position 0",
         "insert called with a vector of the wrong size: 6. Saved length: 4",
     ] {
-        let world = World::with(12);
+        let world = World::with_objects(12);
         let store = world.store();
         let [too_long, repairable] = [0, 1].map(|at| sample_id("Article", 1, at));
         store.unindex("Article", "", &[too_long, repairable], None);
@@ -142,7 +142,7 @@ fn a_repair_reports_a_vector_of_another_length_and_ends() {
 
         let ended = world
             .run("col check Article --repair --force --retry-for 2s")
-            .with(13);
+            .exits(Exit::Difference);
         ended.assert_has_words("1 object could not be repaired; the vectors differ in length");
         assert_eq!(store.unfindable("Article"), [(String::new(), too_long)]);
         assert_eq!(world.unfinished(), None);
@@ -152,7 +152,7 @@ fn a_repair_reports_a_vector_of_another_length_and_ends() {
 
 #[test]
 fn a_repair_does_not_count_an_object_whose_search_has_failed() {
-    let world = World::with(12).over_rest();
+    let world = World::with_objects(12).over_rest();
     let store = world.store();
     let [too_long, repairable] = [0, 1].map(|at| sample_id("Article", 1, at));
     store.unindex("Article", "", &[too_long, repairable], None);
@@ -173,7 +173,9 @@ fn a_repair_does_not_count_an_object_whose_search_has_failed() {
         faults.add(Rule::new("POST", "/v1/graphql", When::Nth(1..=1), failure));
     });
 
-    let ended = world.run("col check Article --repair --force").with(13);
+    let ended = world
+        .run("col check Article --repair --force")
+        .exits(Exit::Difference);
     ended.assert_has_words("this attempt has repaired 1 object");
     ended.assert_has_words("1 object could not be repaired");
     assert_eq!(store.unfindable("Article"), [(String::new(), too_long)]);

@@ -6,7 +6,7 @@ use std::mem::MaybeUninit;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::world_of;
 
@@ -39,7 +39,7 @@ fn make_unfinished(state: &Path) {
 
 /// Adds 100 finished jobs of the last collection and 100 runs. Returns their files, those of the jobs first.
 fn add_history(world: &World) -> Vec<PathBuf> {
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let job = world
         .jobs()
         .into_iter()
@@ -60,7 +60,7 @@ fn night_opens(world: &World, files: &[PathBuf]) -> bool {
     for file in files {
         inotify::add_watch(&queue, file, WatchFlags::OPEN).unwrap();
     }
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let mut buffer = [MaybeUninit::uninit(); 1024];
     inotify::Reader::new(&queue, &mut buffer).next().is_ok()
 }
@@ -82,10 +82,10 @@ fn a_finished_job_or_run_is_opened_once_and_again_after_damage_to_the_index() {
 fn another_folder_with_the_id_of_a_finished_job_is_opened() {
     let world = world_of(1);
     let files = add_history(&world);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     fs::rename(files[0].parent().unwrap(), world.path().join("aside")).unwrap();
     make_unfinished(&copy(&files[1], "00000000"));
-    let ended = world.run("col backup C0 -o b").with(8);
+    let ended = world.run("col backup C0 -o b").exits(Exit::Mismatch);
     assert!(
         ended.stderr.contains("is unfinished (job 00000000)"),
         "{ended:#?}"
@@ -105,7 +105,7 @@ fn a_job_and_an_archive_that_appear_during_a_run_are_found() {
         make_unfinished(&copy(&files[0], "abcdef01"));
         fs::write(folder.join(".C1_full_20200101_000000.json.partial"), "").unwrap();
     });
-    let ended = world.run("col backup --all -o b").with(8);
+    let ended = world.run("col backup --all -o b").exits(Exit::Mismatch);
     for words in [
         "is unfinished (job abcdef01)",
         "is an unfinished archive of an unknown job",

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Activity, Store, sample_definition};
 use serde_json::json;
 use support::object_store::ObjectStore;
-use support::program::start;
+use support::program::{Exit, start};
 
 use super::world_of;
 
@@ -13,7 +13,7 @@ fn a_small_verified_collection_takes_16_requests_to_the_server() {
         let world = world_of(collections);
         let mut command = world.command("col backup --all -o b --verify --batch-size 100");
         command.env("ELYSIACTL_TRANSPORT", "grpc");
-        start(command).wait().with(0);
+        start(command).wait().succeeds();
         assert_eq!(world.sandbox.count("POST", "/grpc.health"), 1);
         Vec::from_iter(world.sandbox.requests().into_iter().map(|it| it.path))
     };
@@ -31,7 +31,7 @@ fn a_small_verified_collection_takes_at_most_40_requests_to_a_store() {
         let night = || {
             let mut command = world.command("col backup --all -o s3://backups/b --verify");
             command.envs(store.environment());
-            start(command).wait().with(0);
+            start(command).wait().succeeds();
             store.requests()
         };
         night();
@@ -63,7 +63,7 @@ fn the_step_for_one_collection_reads_neither_the_catalogue_nor_the_drills_of_oth
         let reads = |words: &str, ending: &str| {
             let mut command = world.command(words);
             command.envs(store.environment());
-            start(command).wait().with(0);
+            start(command).wait().succeeds();
             let requests = store.requests().into_iter();
             requests
                 .filter(|(method, path)| *method == "GET" && path.ends_with(ending))
@@ -94,7 +94,7 @@ fn a_drill_of_restore_points_reads_the_runs_once_and_finds_a_renamed_holder() {
         let run = |words: &str| {
             let mut command = world.command(words);
             command.envs(store.environment());
-            (start(command).wait().with(0), store.requests())
+            (start(command).wait().succeeds(), store.requests())
         };
         let names = Vec::from_iter((0..collections).map(|it| format!("C{it}")));
         for name in &names {
@@ -130,9 +130,9 @@ fn a_drill_of_restore_points_reads_the_runs_once_and_finds_a_renamed_holder() {
 fn status_takes_one_request_to_the_server_for_each_collection() {
     let requests = |collections| {
         let world = world_of(collections);
-        world.run("col backup --all --verify").with(0);
+        world.run("col backup --all --verify").succeeds();
         let before = world.sandbox.requests().len();
-        world.run("status").with(0);
+        world.run("status").succeeds();
         world.sandbox.requests().len() - before
     };
     assert_eq!(requests(3), requests(1) + 2);
@@ -141,7 +141,7 @@ fn status_takes_one_request_to_the_server_for_each_collection() {
 #[test]
 fn ls_counts_only_what_it_shows() {
     let world = world_of(4);
-    assert!(world.run("col ls C2").with(0).stdout.contains("C2"));
+    assert!(world.run("col ls C2").succeeds().stdout.contains("C2"));
     assert_eq!(world.sandbox.count("POST", "/v1/graphql"), 1);
 }
 
@@ -154,7 +154,9 @@ fn a_collection_that_is_created_again_before_its_comparison_is_not_verified() {
         store.restore(&Store::new().snapshot());
         store.fill("C0", 5, 4, 1);
     });
-    let ended = world.run("col backup C0 -o b --verify").with(3);
+    let ended = world
+        .run("col backup C0 -o b --verify")
+        .exits(Exit::Incomplete);
     assert!(
         ended.stderr.contains("was deleted and re-created"),
         "{ended:#?}"

@@ -8,7 +8,7 @@ use std::time::Duration;
 use elysiactl::archive::Archive;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 const NAME: &str = "Article";
 const BACKUP: &str = "col backup Article -o b --activate-tenants --verify";
@@ -108,7 +108,7 @@ fn a_verified_backup_takes_less_than_a_round_trip_for_each_tenant_and_pass() {
         move_away(&world);
         world
             .run(&format!("{BACKUP} --transport {transport}"))
-            .with(0);
+            .succeeds();
         let round_trips = costs.lock().unwrap().round_trips;
         assert!(round_trips <= 2 * MANY, "{round_trips} over {transport}");
         assert!(world.sandbox.count("GET", "/v1/meta") <= MANY / 8);
@@ -120,13 +120,13 @@ fn a_verified_backup_takes_less_than_a_round_trip_for_each_tenant_and_pass() {
 #[ignore = "thorough"]
 fn a_verified_restore_activates_each_tenant_twice() {
     let source = world_with(MANY, 0);
-    let archive = source.path().join(source.run(BACKUP).with(0).path());
+    let archive = source.path().join(source.run(BACKUP).succeeds().path());
     let target = World::new(Settings::default());
     let costs = watch(&target, NAME);
     move_away(&target);
     target
         .run(&format!("col restore {} --verify", archive.display()))
-        .with(0);
+        .succeeds();
     let costs = costs.lock().unwrap();
     assert_eq!(costs.activations.values().max(), Some(&2));
     assert!(costs.round_trips <= 2 * MANY, "{}", costs.round_trips);
@@ -143,7 +143,7 @@ fn a_verified_restore_activates_each_tenant_twice() {
 #[ignore = "thorough"]
 fn the_checks_that_share_an_activation_each_find_their_fault() {
     let source = world_with(40, 0);
-    let archive = source.path().join(source.run(BACKUP).with(0).path());
+    let archive = source.path().join(source.run(BACKUP).succeeds().path());
     let object = |tenant: &str| {
         source
             .store()
@@ -156,9 +156,13 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
     let id = object(&tenant(20)).id;
 
     for (fault, code, words) in [
-        ("unindexed", 0, "index lacked 1 object;"),
-        ("deleted", 3, "another program has deleted them: 1 object"),
-        ("changed", 13, "t0020"),
+        ("unindexed", Exit::Done, "index lacked 1 object;"),
+        (
+            "deleted",
+            Exit::Incomplete,
+            "another program has deleted them: 1 object",
+        ),
+        ("changed", Exit::Difference, "t0020"),
     ] {
         let target = World::new(Settings::default());
         let store = target.store().clone();
@@ -183,7 +187,7 @@ fn the_checks_that_share_an_activation_each_find_their_fault() {
 
         let ended = target
             .run(&format!("col restore {} --verify", archive.display()))
-            .with(code);
+            .exits(code);
         assert!(
             ended.stderr.contains(words) || ended.stdout.contains(words),
             "{fault}: {ended:#?}"
@@ -199,10 +203,10 @@ fn only_small_tenants_widen_a_window() {
     let target = World::new(Settings::default());
     let read = watch(&source, NAME);
     let written = watch(&target, NAME);
-    let archive = source.path().join(source.run(BACKUP).with(0).path());
+    let archive = source.path().join(source.run(BACKUP).succeeds().path());
     target
         .run(&format!("col restore {} --verify", archive.display()))
-        .with(0);
+        .succeeds();
     // Two tenants of the target stay active, because they identify the collection.
     for (costs, witnesses) in [(read, 0), (written, 2)] {
         let windows = &costs.lock().unwrap().windows;
@@ -234,7 +238,7 @@ fn a_tenant_of_a_wide_window_stays_active_after_an_application_has_written_to_it
     });
     world
         .run("col backup Article -o b --activate-tenants --transport rest")
-        .with(0);
+        .succeeds();
     let mut states = world.store().tenants(NAME);
     states.retain(|_, state| *state == Activity::Hot);
     assert_eq!(Vec::from_iter(states.into_keys()), [tenant(300)]);
@@ -250,7 +254,7 @@ fn the_pages_of_a_few_active_tenants_do_not_list_all_tenants() {
             .run(&format!(
                 "col backup Article -o b --skip-inactive --batch-size {batch_size}"
             ))
-            .with(0);
+            .succeeds();
         listings(&world)
     };
     assert_eq!(listings_with(10), listings_with(1_000));
@@ -264,7 +268,7 @@ fn one_tenant_is_brought_back_with_one_listing() {
     let lost = tenant(7);
     let archive = world
         .run(&format!("{BACKUP} --tenant {lost}"))
-        .with(0)
+        .succeeds()
         .path();
     let before = (world.store().dump(NAME), world.store().tenants(NAME));
     world.store().remove_tenant(NAME, &lost);
@@ -274,7 +278,7 @@ fn one_tenant_is_brought_back_with_one_listing() {
             "col restore {} --tenant {lost} --merge --verify --force",
             archive.display()
         ))
-        .with(0);
+        .succeeds();
     assert_eq!(listings(&world) - earlier, 1);
     assert!((world.store().dump(NAME), world.store().tenants(NAME)) == before);
 }
@@ -297,7 +301,7 @@ fn no_command_lists_all_tenants_for_each_window() {
             "col clear Back --activate-tenants --force",
         ]
         .map(|words| {
-            world.run(words).with(0);
+            world.run(words).succeeds();
             listings(&world)
         })
     };
@@ -325,7 +329,7 @@ fn the_training_of_more_than_a_thousand_activated_tenants_is_recorded() {
         .for_each(|it| store.set_activity(NAME, it, Activity::Cold));
     let ended = world
         .run("col backup Article -o b --activate-tenants")
-        .with(0);
+        .succeeds();
     let archive = Archive::open(&world.path().join(ended.path())).unwrap();
     let mut notes = archive.trailer().unwrap().notes.clone();
     notes.retain(|it| it.starts_with("quantizer"));
@@ -368,7 +372,7 @@ fn a_window_beside_many_active_tenants_asks_for_its_own_shards_if_the_server_can
         let world = mixed_world(version, MANY, 40, true);
         let ended = world
             .run("col backup Article -o b --activate-tenants")
-            .with(0);
+            .succeeds();
         let archive = Archive::open(&world.path().join(ended.path())).unwrap();
         let mut notes = archive.trailer().unwrap().notes.clone();
         notes.retain(|it| it.starts_with("quantizer"));
@@ -384,12 +388,12 @@ fn a_window_beside_many_active_tenants_asks_for_its_own_shards_if_the_server_can
 fn a_restore_waits_for_the_queues_of_a_window_without_asking_for_all_shards() {
     let source = mixed_world("1.39.0", MANY, 40, false);
     let backup = source.run("col backup Article -o b --activate-tenants");
-    let archive = source.path().join(backup.with(0).path());
+    let archive = source.path().join(backup.succeeds().path());
     let target = World::new(Settings::default());
     target.store().queue_vectors(1);
     target
         .run(&format!("col restore {}", archive.display()))
-        .with(0);
+        .succeeds();
     let (all, by_name) = shard_requests(&target);
     // Two of the inactive tenants may be checked with the active ones, because they identify the collection.
     assert!(all <= 2 && by_name >= 38, "{all} {by_name}");
@@ -404,14 +408,14 @@ fn the_training_of_a_window_does_not_list_all_tenants() {
     let listings_with = |has_sq: bool| {
         let source = mixed_world("1.39.0", 1, MANY, has_sq);
         let backup = source.run("col backup Article -o b --activate-tenants");
-        let archive = source.path().join(backup.with(0).path());
+        let archive = source.path().join(backup.succeeds().path());
         let target = World::new(Settings::default());
         target
             .run(&format!(
                 "col restore {} --transport grpc",
                 archive.display()
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(
             target.store().compressed_shards(NAME),
             source.store().compressed_shards(NAME)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Object, RequestInfo, Settings, Store, sample_definition};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 const NAME: &str = "Article";
 const NIGHT: &str =
@@ -53,7 +53,7 @@ fn a_backup_starts_over_after_an_import_of_all_objects() {
         } else {
             world.at_request(2, PAGES, move || import(&store));
         }
-        let ended = world.run(NIGHT).with(0);
+        let ended = world.run(NIGHT).succeeds();
         assert!(
             ended.stderr.contains("imported again or re-created"),
             "{ended:#?}"
@@ -68,7 +68,7 @@ fn a_backup_starts_over_after_an_import_of_all_objects() {
                 "col restore {} --name Copy",
                 ended.path().display()
             ))
-            .with(0);
+            .succeeds();
         assert!(world.store().dump("Copy") == world.store().dump(NAME));
     }
 }
@@ -76,7 +76,7 @@ fn a_backup_starts_over_after_an_import_of_all_objects() {
 #[test]
 #[ignore = "thorough"]
 fn the_second_reading_accepts_another_import_only_if_every_witness_exists() {
-    for (deletes, code) in [(false, 0), (true, 8)] {
+    for (deletes, code) in [(false, Exit::Done), (true, Exit::Mismatch)] {
         let world = world();
         let store = world.store().clone();
         let readings = std::sync::atomic::AtomicU32::new(0);
@@ -91,7 +91,7 @@ fn the_second_reading_accepts_another_import_only_if_every_witness_exists() {
                 }
             }
         });
-        world.run(NIGHT).with(code);
+        world.run(NIGHT).exits(code);
     }
 }
 
@@ -102,7 +102,9 @@ fn a_sync_and_a_catch_up_follow_an_import_of_all_objects() {
         let world = world();
         let store = world.store().clone();
         world.at_request(1, ("POST", "/v1/batch/objects"), move || import(&store));
-        world.run(&format!("col copy Article Copy {flag}")).with(0);
+        world
+            .run(&format!("col copy Article Copy {flag}"))
+            .succeeds();
         assert!(world.store().dump("Copy") == world.store().dump(NAME));
     }
 }
@@ -127,7 +129,7 @@ fn a_write_without_a_new_time_keeps_an_activated_tenant_active() {
                 );
             }
         });
-        world.run(NIGHT).with(0);
+        world.run(NIGHT).succeeds();
         assert_eq!(world.store().tenants(NAME)["a"], Activity::Hot);
     }
 }

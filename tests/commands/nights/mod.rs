@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use elysiactl::sandbox::{Fault, Rule, When};
 use rustix::process::Signal;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 const OBJECTS: usize = 230;
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=40");
@@ -76,20 +76,20 @@ fn fresh_archive(world: &World, before: &[PathBuf]) {
     };
     world
         .run(&format!("col verify {}", fresh.display()))
-        .with(0);
+        .succeeds();
     world
         .run(&format!("col restore {} --name Proof", fresh.display()))
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Proof");
-    world.run("col rm Proof --force").with(0);
+    world.run("col rm Proof --force").succeeds();
     assert_eq!(world.unfinished(), None);
     assert_eq!(world.hidden("backups"), [""; 0]);
 }
 
 /// Checks that there is no new archive, a non-zero exit code, and a message.
 #[track_caller]
-fn honest_failure(world: &World, before: &[PathBuf], ended: &Ended, code: i32, reason: &str) {
-    assert_eq!(ended.code, Some(code), "{ended:#?}");
+fn honest_failure(world: &World, before: &[PathBuf], ended: &Ended, code: Exit, reason: &str) {
+    assert_eq!(ended.code, Some(code.code()), "{ended:#?}");
     assert!(ended.stderr.contains(reason), "{ended:#?}");
     assert_eq!(archives(world), before);
 }
@@ -111,7 +111,7 @@ fn another_night(world: &World, night: u64) -> Vec<PathBuf> {
 #[test]
 #[ignore = "thorough"]
 fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
 
     // A night without problems.
     let before = another_night(&world, 1);
@@ -134,7 +134,7 @@ fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
     running.signal(Signal::TERM);
     let drained = running.wait();
     world.sandbox.faults().clear();
-    honest_failure(&world, &before, &drained, 4, "jobs resume");
+    honest_failure(&world, &before, &drained, Exit::Interrupted, "jobs resume");
     let (_, codes) = Loop::of(&world).after(drained);
     assert_eq!(codes, [4, 0]);
     fresh_archive(&world, &before);
@@ -144,7 +144,7 @@ fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
     let running = world.start_held(CRON, 3, PAGES);
     let (second, codes) = Loop::of(&world).after(world.run(CRON));
     assert_eq!(codes, [11]);
-    honest_failure(&world, &before, &second, 11, "process ");
+    honest_failure(&world, &before, &second, Exit::Locked, "process ");
     world.sandbox.faults().clear();
     let (_, codes) = Loop::of(&world).after(running.wait());
     assert_eq!(codes, [0]);
@@ -169,7 +169,13 @@ fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
         .add(Rule::any(When::Nth(1..=4), Fault::ResetBefore));
     let fast_retries = format!("{CRON} --retry-for 1ms");
     let first = world.run(&fast_retries);
-    honest_failure(&world, &before, &first, 5, "error: lost the connection to ");
+    honest_failure(
+        &world,
+        &before,
+        &first,
+        Exit::Exhausted,
+        "error: lost the connection to ",
+    );
     assert!(world.sandbox.faults().struck(away) > 0);
     let (_, codes) = Loop::of(&world).after(first);
     assert_eq!(codes, [5, 0]);
@@ -177,14 +183,14 @@ fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
 
     // The collection was deleted. The loop cannot help, and the reason is reported.
     let before = another_night(&world, 7);
-    world.run("col rm Article --force").with(0);
+    world.run("col rm Article --force").succeeds();
     let (ended, codes) = Loop::of(&world).after(world.run(CRON));
     assert_eq!(codes, [10]);
     honest_failure(
         &world,
         &before,
         &ended,
-        10,
+        Exit::NotFound,
         "error: there is no collection `Article`",
     );
     assert_eq!(
@@ -197,7 +203,7 @@ fn seven_nights_end_with_a_fresh_archive_or_a_reason() {
 #[test]
 #[ignore = "thorough"]
 fn a_night_with_repeated_interruptions_finishes_in_the_end() {
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
     let mut codes = Vec::new();
     // The server answers each run only for a few requests. A comparison starts over each time, so it needs a run with
     // more requests than a part of the backup does.
@@ -244,7 +250,9 @@ fn night_without_comparison(world: &World) -> Vec<PathBuf> {
         Fault::ResetBefore,
     );
     world.sandbox.faults().add(gone);
-    world.run(&format!("{CRON} --retry-for 1ms")).with(5);
+    world
+        .run(&format!("{CRON} --retry-for 1ms"))
+        .exits(Exit::Exhausted);
     world.sandbox.faults().clear();
     archives(world)
 }
@@ -253,12 +261,12 @@ fn night_without_comparison(world: &World) -> Vec<PathBuf> {
 #[ignore = "thorough"]
 fn the_night_after_an_interrupted_comparison_makes_a_new_archive() {
     for (hours, is_compared) in [(13, true), (23, true), (25, false)] {
-        let world = World::with(OBJECTS);
+        let world = World::with_objects(OBJECTS);
         night_without_comparison(&world);
         dated(&world, &ago(hours));
         let last_night = world.unfinished().unwrap();
         let before = archives(&world);
-        world.run(CRON).with(0);
+        world.run(CRON).succeeds();
         fresh_archive(&world, &before);
         // A job that is too old to be resumed is not compared any more, and is deleted.
         let old = world
@@ -272,7 +280,7 @@ fn the_night_after_an_interrupted_comparison_makes_a_new_archive() {
 #[test]
 #[ignore = "thorough"]
 fn differences_of_the_last_archive_are_reported_although_a_new_one_is_made() {
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
     let [archive] = night_without_comparison(&world).try_into().unwrap();
     let mut bytes = std::fs::read(&archive).unwrap();
     let middle = bytes.len() / 2;
@@ -280,7 +288,7 @@ fn differences_of_the_last_archive_are_reported_although_a_new_one_is_made() {
     std::fs::write(&archive, bytes).unwrap();
     dated(&world, &ago(20));
     let before = archives(&world);
-    let ended = world.run(CRON).with(13);
+    let ended = world.run(CRON).exits(Exit::Difference);
     assert!(ended.stderr.contains(" is damaged: "), "{ended:#?}");
     fresh_archive(&world, &before);
 }
@@ -289,20 +297,20 @@ fn differences_of_the_last_archive_are_reported_although_a_new_one_is_made() {
 #[test]
 #[ignore = "thorough"]
 fn a_comparison_completed_in_the_same_night_is_not_followed_by_another_backup() {
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
     let before = night_without_comparison(&world);
-    let ended = world.run(&CRON.replace(" -q", "")).with(0);
+    let ended = world.run(&CRON.replace(" -q", "")).succeeds();
     assert!(
         ended.stderr.contains("; no new backup was made\n"),
         "{ended:#?}"
     );
     assert_eq!(archives(&world), before);
     // The same applies if only that job was resumed.
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
     let before = night_without_comparison(&world);
     dated(&world, &ago(20));
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs resume {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).succeeds();
     assert_eq!(archives(&world), before);
 }
 
@@ -311,31 +319,31 @@ fn a_comparison_completed_in_the_same_night_is_not_followed_by_another_backup() 
 #[ignore = "thorough"]
 fn the_night_after_a_killed_one_ends_with_a_current_archive() {
     for (hours, is_finished) in [(23, true), (24, false)] {
-        let world = World::with(OBJECTS);
+        let world = World::with_objects(OBJECTS);
         world.run_killed(CRON, 4, PAGES, Moment::After);
         dated(&world, &ago(hours));
         world.store().fill("Article", 40, 4, 9);
-        world.run(CRON).with(0);
+        world.run(CRON).succeeds();
         fresh_archive(&world, &archives(&world)[..usize::from(is_finished)]);
     }
 }
 
 #[test]
 fn a_backup_that_died_days_ago_starts_over_with_a_new_date() {
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
     let ended = world.run_killed(CRON, 4, PAGES, Moment::After);
     assert_eq!(ended.signal, Some(9));
     dated(&world, "2026-01-01T03:00:00Z");
     world.store().fill("Article", 20, 4, 9);
-    world.run(CRON).with(0);
+    world.run(CRON).succeeds();
     fresh_archive(&world, &[]);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_restore_in_the_loop_survives_a_kill_a_signal_and_an_unavailable_server() {
-    let world = World::with(OBJECTS);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let world = World::with_objects(OBJECTS);
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let words = format!(
         "col restore {} --name Copy --batch-size 40 --workers 1 --resume",
         archive.display()
@@ -347,7 +355,7 @@ fn a_restore_in_the_loop_survives_a_kill_a_signal_and_an_unavailable_server() {
     running.signal(Signal::INT);
     running.says("stopping");
     world.sandbox.faults().clear();
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     let gone = Rule::new(
         batches.0,
         batches.1,
@@ -355,11 +363,13 @@ fn a_restore_in_the_loop_survives_a_kill_a_signal_and_an_unavailable_server() {
         Fault::ResetBefore,
     );
     world.sandbox.faults().add(gone);
-    world.run(&format!("{words} --retry-for 1ms")).with(5);
+    world
+        .run(&format!("{words} --retry-for 1ms"))
+        .exits(Exit::Exhausted);
     world.sandbox.faults().clear();
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     world.assert_equal("Article", "Copy");
     // Cron runs the same command again, and nothing is left to do.
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     world.assert_equal("Article", "Copy");
 }

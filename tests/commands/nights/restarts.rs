@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_definition};
-use support::program::World;
+use support::program::{Exit, World};
 use support::sample;
 
 const NIGHTLY: &str =
@@ -15,7 +15,11 @@ const FAILING: &str = "Broken";
 /// The nights of the archives of each collection. In night N, every collection has N objects.
 fn nights(world: &World) -> BTreeMap<String, Vec<usize>> {
     let mut all = BTreeMap::<String, Vec<usize>>::new();
-    for line in world.run("backups ls --from backups --json").with(0).json() {
+    for line in world
+        .run("backups ls --from backups --json")
+        .succeeds()
+        .json()
+    {
         if let (Some(name), Some(objects)) = (line["collection"].as_str(), line["objects"].as_u64())
         {
             all.entry(name.to_owned())
@@ -50,12 +54,12 @@ fn thirty_nights_keep_every_night_of_the_healthy_collections() {
             ));
             // The restarts go on for the whole day.
             for _ in 0..8 {
-                world.run(NIGHTLY).with(5);
+                world.run(NIGHTLY).exits(Exit::Exhausted);
                 world.pass_hours(3);
             }
             world.sandbox.faults().clear();
         } else {
-            world.run(NIGHTLY).with(0);
+            world.run(NIGHTLY).succeeds();
             world.pass_hours(24);
             of_failing.push(night);
         }
@@ -85,7 +89,9 @@ fn after_exit_code_3_an_hourly_backup_saves_the_healthy_collections_and_a_loop_c
     let back_up = |objects, minutes| {
         world.pass_minutes(minutes);
         world.store().fill("Article", objects, 2, 1);
-        world.run(&NIGHTLY.replace("last 7", "last 2")).with(3);
+        world
+            .run(&NIGHTLY.replace("last 7", "last 2"))
+            .exits(Exit::Incomplete);
     };
     (1..=3).for_each(|objects| back_up(objects, 60));
     assert_eq!(nights(&world)["Article"], [2, 3]);

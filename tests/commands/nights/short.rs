@@ -1,7 +1,7 @@
 //! Nights that end before the backup of all collections does. A night lasts for a number of requests for objects.
 
 use elysiactl::sandbox::{Rule, Settings, When};
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use support::sample;
 
 const NIGHTLY: &str = "col backup --all -o backups --resume --batch-size 10 --workers 1";
@@ -20,7 +20,7 @@ fn server(sizes: &[usize]) -> World {
 /// The number of requests for objects that the backup of one collection of this size makes.
 fn reads_for(objects: usize) -> u64 {
     let world = server(&[objects]);
-    world.run(NIGHTLY).with(0);
+    world.run(NIGHTLY).succeeds();
     let requests = world.sandbox.requests();
     requests
         .iter()
@@ -69,12 +69,12 @@ fn a_replacing_run_saves_every_collection_once_and_the_next_run_begins_at_the_to
     let world = server(&[50, 50, 50]);
     night(&world, "", reads_for(50) * 3 / 2);
     assert_eq!(
-        done(&world.run(NIGHTLY).with(0)),
+        done(&world.run(NIGHTLY).succeeds()),
         ["Beta", "Gamma", "Alpha"]
     );
     world.pass_hours(25);
     assert_eq!(
-        done(&world.run(NIGHTLY).with(0)),
+        done(&world.run(NIGHTLY).succeeds()),
         ["Alpha", "Beta", "Gamma"]
     );
 }
@@ -87,7 +87,7 @@ fn a_continued_run_keeps_its_way_round_the_list() {
     night(&world, "", reads * 3 / 2);
     world.run_killed(NIGHTLY, reads / 2, READS, Moment::Before);
     assert_eq!(
-        done(&world.run(NIGHTLY).with(0)),
+        done(&world.run(NIGHTLY).succeeds()),
         ["Beta", "Gamma", "Alpha"]
     );
 }
@@ -97,8 +97,8 @@ fn a_continued_run_keeps_its_way_round_the_list() {
 fn a_new_run_begins_after_a_collection_that_was_deleted_meanwhile() {
     let world = server(&[50, 50, 50]);
     night(&world, "", reads_for(50) * 3 / 2);
-    world.run("col rm Beta --force").with(0);
-    assert_eq!(done(&world.run(NIGHTLY).with(0)), ["Gamma", "Alpha"]);
+    world.run("col rm Beta --force").succeeds();
+    assert_eq!(done(&world.run(NIGHTLY).succeeds()), ["Gamma", "Alpha"]);
 }
 
 #[test]
@@ -115,12 +115,12 @@ fn the_backup_after_an_old_job_waits_for_the_other_collections() {
     world.pass_hours(25);
     world.store().fill("Beta", 60, 2, 1);
 
-    let ended = world.run(&format!("{NIGHTLY} {flags}")).with(0);
+    let ended = world.run(&format!("{NIGHTLY} {flags}")).succeeds();
     assert_eq!(done(&ended), ["Beta", "Gamma", "Alpha", "Beta"]);
     assert_eq!(ended.stdout.lines().count(), 3, "{ended:#?}");
     world
         .run("col restore --from backups --latest Beta --name Proof")
-        .with(0);
+        .succeeds();
     world.assert_equal("Beta", "Proof");
 }
 
@@ -129,7 +129,7 @@ fn the_backup_after_an_old_job_waits_for_the_other_collections() {
 fn an_old_job_prunes_nothing_while_its_new_backup_waits() {
     let world = server(&[50, 50]);
     let nightly = format!("{NIGHTLY} --resume-within 7d --verify --keep-last 1 --retry-for 1ms");
-    world.run(&nightly).with(0);
+    world.run(&nightly).succeeds();
     world.run_killed(
         &nightly,
         3,
@@ -145,7 +145,9 @@ fn an_old_job_prunes_nothing_while_its_new_backup_waits() {
         support::unavailable(),
     );
     world.sandbox.faults().add(beta);
-    let ended = world.run(&format!("{nightly} --fail-fast")).with(5);
+    let ended = world
+        .run(&format!("{nightly} --fail-fast"))
+        .exits(Exit::Exhausted);
     assert_eq!(done(&ended), ["Alpha"]);
     assert_eq!(
         (archives_of(&world, "Alpha"), ended.stdout.as_str()),

@@ -1,7 +1,7 @@
 //! A slow batch gets its time before the backup and is stored after the read.
 
 use elysiactl::sandbox::{Fault, Rule, Store, When};
-use support::program::World;
+use support::program::{Exit, World};
 use uuid::Uuid;
 
 const NAME: &str = "Article";
@@ -12,7 +12,7 @@ const CHECKS: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=100&");
 
 /// Objects 101 to 160, each a minute old.
 fn world() -> World {
-    let world = World::with(1);
+    let world = World::with_objects(1);
     let first = world.store().dump(NAME).remove(0);
     (101..=160).for_each(|id| land(world.store(), id, 60));
     world.store().put(NAME, "", first.id, None);
@@ -36,7 +36,7 @@ fn land_at(world: &World, number: u64, kind: (&str, &str), id: u128, age: i64) {
 
 #[track_caller]
 fn assert_verified(world: &World, is_repeated: bool) {
-    let ended = world.run(NIGHT).with(0);
+    let ended = world.run(NIGHT).succeeds();
     assert_eq!(
         ended.stderr.contains("read again"),
         is_repeated,
@@ -87,7 +87,7 @@ fn recent_objects_that_are_missed_twice_do_not_pass_for_late_ones() {
         When::Every(2),
         Fault::ShortPage(0),
     ));
-    let ended = world.run(NIGHT).with(13);
+    let ended = world.run(NIGHT).exits(Exit::Difference);
     assert!(
         ended.stderr.contains("20 objects that existed before"),
         "{ended:#?}"

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use support::sample;
 
 const NAME: &str = "Article";
@@ -61,7 +61,7 @@ fn busy_moment(store: &Store) {
 /// Requires one verified archive, which restores all objects that the collection has now.
 #[track_caller]
 fn assert_good_night(world: &World, ended: Ended) {
-    let ended = ended.with(0);
+    let ended = ended.succeeds();
     let [archive] = world.archives("b").try_into().unwrap();
     assert!(
         world
@@ -72,7 +72,7 @@ fn assert_good_night(world: &World, ended: Ended) {
     );
     world
         .run(&format!("col restore b/{archive} --name Copy"))
-        .with(0);
+        .succeeds();
     let restored = world.store().dump("Copy");
     assert!(
         world
@@ -88,7 +88,7 @@ fn assert_good_night(world: &World, ended: Ended) {
 #[ignore = "thorough"]
 fn tenants_may_change_at_any_request() {
     let quiet = world_with(&["c", "e"], false);
-    quiet.run(NIGHT).with(0);
+    quiet.run(NIGHT).succeeds();
     let requests = quiet.sandbox.requests().len();
     assert!(requests > 23, "{requests}");
     for number in sample::one_in(23, 1..requests as u64) {
@@ -166,13 +166,13 @@ fn a_time_in_the_future_keeps_no_tenant_active_and_hides_no_write() {
     let world = world_with(&["e"], false);
     let objects = world.store().dump(NAME);
     stamp(world.store(), &objects[49], 3_600_000);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     assert_eq!(world.store().tenants(NAME)["e"], Activity::Cold);
 
     let activation = ("PUT", "/v1/schema/Article/tenants");
     world.run_killed(NIGHT, 1, activation, Moment::After);
     stamp(world.store(), &objects[48], 30_000);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     assert_eq!(world.store().tenants(NAME)["e"], Activity::Hot);
 }
 
@@ -190,7 +190,7 @@ fn an_insertion_behind_the_last_listing_keeps_a_tenant_active() {
     });
     world
         .run(&NIGHT.replace("--verify --keep-last 1", ""))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().tenants(NAME)["e"], Activity::Hot);
 }
 
@@ -210,15 +210,15 @@ fn an_import_into_one_tenant_leaves_the_collection_identifiable() {
 #[ignore = "thorough"]
 fn an_archive_without_a_deactivated_tenant_says_so_and_replaces_no_complete_one() {
     let world = world_with(&[], false);
-    let key = world.run("key new key").with(0).stdout;
+    let key = world.run("key new key").succeeds().stdout;
     let night = NIGHT.replace(
         "--activate-tenants",
         &format!("--skip-inactive --encrypt-to {key}"),
     );
-    world.run(&night).with(0);
+    world.run(&night).succeeds();
     world.run_killed(&night, 3, PAGES, Moment::Before);
     world.store().set_activity(NAME, "e", Activity::Cold);
-    let ended = world.run(&night).with(0);
+    let ended = world.run(&night).succeeds();
     assert!(
         ended.stderr.contains("left out: 1 inactive tenant"),
         "{ended:#?}"
@@ -246,17 +246,17 @@ fn an_archive_without_a_deactivated_tenant_says_so_and_replaces_no_complete_one(
 #[test]
 #[ignore = "thorough"]
 fn half_of_a_deactivated_tenant_never_passes_for_all_of_it() {
-    for (flag, code) in [("--skip-inactive", 0), ("", 6)] {
+    for (flag, code) in [("--skip-inactive", Exit::Done), ("", Exit::SourceRefused)] {
         let world = world_with(&[], false);
         at(&world, 2, PAGES, |store| {
             store.set_activity(NAME, "a", Activity::Cold)
         });
         let ended = world
             .run(&NIGHT.replace("--activate-tenants", flag))
-            .with(code);
+            .exits(code);
         assert_eq!(
             ended.stderr.contains("left out: 1 inactive tenant"),
-            code == 0,
+            code == Exit::Done,
             "{ended:#?}"
         );
     }
@@ -264,7 +264,10 @@ fn half_of_a_deactivated_tenant_never_passes_for_all_of_it() {
 
 #[test]
 fn a_tenant_is_deleted_only_if_the_server_says_so_and_the_user_has_not_named_it() {
-    for (more, is_hidden, code) in [("", true, 12), ("--tenant a,e", false, 6)] {
+    for (more, is_hidden, code) in [
+        ("", true, Exit::Unauthorised),
+        ("--tenant a,e", false, Exit::SourceRefused),
+    ] {
         let world = world_with(&[], false);
         at(&world, 1, PAGES, |store| store.remove_tenant(NAME, "e"));
         if is_hidden {
@@ -274,7 +277,7 @@ fn a_tenant_is_deleted_only_if_the_server_says_so_and_the_user_has_not_named_it(
                 .faults()
                 .add(Rule::new("GET", path, When::Always, support::status(403)));
         }
-        world.run(&format!("{NIGHT} {more}")).with(code);
+        world.run(&format!("{NIGHT} {more}")).exits(code);
         assert_eq!(world.archives("b"), [""; 0]);
     }
 }
@@ -288,7 +291,7 @@ fn a_recreated_collection_does_not_pass_for_deleted_tenants() {
         store.restore(&Store::new().snapshot());
         store.create(&definition).unwrap();
     });
-    world.run(NIGHT).with(8);
+    world.run(NIGHT).exits(Exit::Mismatch);
     assert_eq!(world.archives("b"), [""; 0]);
 }
 
@@ -302,7 +305,7 @@ fn objects_that_are_never_listed_are_noticed_while_tenants_change() {
         When::Nth(8..=u64::MAX),
         Fault::ShortPage(0),
     ));
-    let ended = world.run(NIGHT).with(3);
+    let ended = world.run(NIGHT).exits(Exit::Incomplete);
     assert!(
         ended.stderr.contains("counts but does not list"),
         "{ended:#?}"

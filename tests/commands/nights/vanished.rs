@@ -1,7 +1,7 @@
 //! A collection is deleted during the night.
 
 use elysiactl::sandbox::Settings;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 /// Backs up `which`, and deletes `Two` at the second request for this path.
 fn night(which: &str, path: &str) -> (World, Ended) {
@@ -28,16 +28,16 @@ fn the_run_continues_without_a_collection_that_a_pattern_has_matched() {
         "/v1/schema/Two",
     ] {
         let (world, ended) = night("--all", path);
-        assert!(ended.with(0).stderr.contains("`Two` was deleted while"));
+        assert!(ended.succeeds().stderr.contains("`Two` was deleted while"));
         assert_eq!((world.unfinished(), world.hidden("b")), (None, vec![]));
-        world.run("backups check --from b --max-age 1h").with(0);
+        world.run("backups check --from b --max-age 1h").succeeds();
         let spare = World::new(Settings::default());
         spare
             .run(&format!(
                 "col restore --from {} --run latest",
                 world.at("b")
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(spare.store().collections(), ["One", "Zero"]);
     }
 }
@@ -45,6 +45,8 @@ fn the_run_continues_without_a_collection_that_a_pattern_has_matched() {
 #[test]
 fn a_named_collection_fails_and_so_does_the_only_one() {
     for which in ["One Two", "T*"] {
-        night(which, "/v1/objects?class=Two").1.with(6);
+        night(which, "/v1/objects?class=Two")
+            .1
+            .exits(Exit::SourceRefused);
     }
 }

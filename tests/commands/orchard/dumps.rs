@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::{file, orchard, properties};
 
@@ -15,12 +15,14 @@ fn files_that_are_named_after_several_collections_are_not_mixed() {
     let schema = file("fruit.schema.json");
     for name in ["", "--name Pear"] {
         let refused = world.run(&format!("col restore {dump} --schema {schema} {name}"));
-        refused.with(14).assert_has_words("pass each file");
+        refused
+            .exits(Exit::Incompatible)
+            .assert_has_words("pass each file");
         assert_eq!(world.store().collections(), [""; 0]);
     }
     let each =
         format!("col restore {dump}/Pear.jsonl {dump}/Plum.jsonl --schema {schema} --verify");
-    world.run(&each).with(0);
+    world.run(&each).succeeds();
     assert_eq!(properties(&world, "Pear"), [r#"{"name":"bosc"}"#]);
     assert_eq!(properties(&world, "Plum"), [r#"{"name":"damson"}"#]);
 }
@@ -39,7 +41,7 @@ fn an_id_is_a_reference_if_its_property_has_one_target() {
     let schema = file("tree.schema.json");
     world
         .run(&format!("col restore {trees} --schema {schema} --verify"))
-        .with(0);
+        .succeeds();
     assert_first_refers_to_grower(&world, "Tree");
 
     let schema = |targets| json!({"class": "Bush", "properties": [{"name": "name", "dataType": ["text"]}, {"name": "grower", "dataType": targets}]});
@@ -50,12 +52,12 @@ fn an_id_is_a_reference_if_its_property_has_one_target() {
     .unwrap();
     let refused = world.run(&format!("col restore {trees} --schema two.json"));
     refused
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_has_words(r#"[{"beacon": "weaviate://localhost/Grower/UUID"}]"#);
 
     let objects = json!([{"id": GROWER, "properties": {"grower": [GROWER]}}]);
     let document = json!({"schema": schema(json!(["Grower"])), "objects": objects});
     std::fs::write(world.at("bushes.json"), document.to_string()).unwrap();
-    world.run("col restore bushes.json --verify").with(0);
+    world.run("col restore bushes.json --verify").succeeds();
     assert_first_refers_to_grower(&world, "Bush");
 }

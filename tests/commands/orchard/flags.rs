@@ -1,7 +1,7 @@
 //! One flag for several collections need not fit each of them.
 
 use elysiactl::sandbox::Activity;
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::{NIGHT, file, orchard, properties};
 
@@ -15,24 +15,24 @@ fn assert_lacks_only_email(world: &World, suffix: &str) {
 #[test]
 fn a_property_of_a_patch_must_fit_one_collection() {
     let world = orchard("apples growers");
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let patch = format!("--schema-patch {}", file("no-email.patch.json"));
     let copy = "col copy Apple Grower --to : --name-suffix Copy";
     std::fs::write(world.at("typo.json"), r#"{"properties": {"emial": null}}"#).unwrap();
     for command in [copy, "col restore --all --from n --name-suffix Copy"] {
         let refused = world.run(&format!("{command} --schema-patch typo.json"));
         refused
-            .with(2)
+            .exits(Exit::Usage)
             .assert_has_words("any of the collections: Apple, Grower");
     }
     for _ in 0..2 {
-        world.run(&format!("{copy} --sync {patch}")).with(0);
+        world.run(&format!("{copy} --sync {patch}")).succeeds();
         assert_lacks_only_email(&world, "Copy");
     }
-    world.run("col rm Apple Grower --force").with(0);
+    world.run("col rm Apple Grower --force").succeeds();
     world
         .run(&format!("col restore --all --from n --verify {patch}"))
-        .with(0);
+        .succeeds();
     assert_lacks_only_email(&world, "");
 }
 
@@ -40,20 +40,22 @@ fn a_property_of_a_patch_must_fit_one_collection() {
 #[ignore = "thorough"]
 fn a_word_of_tenant_must_fit_one_collection() {
     let world = orchard("crates growers ladders");
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let crates = world.store().dump("Crate");
     world.store().remove_tenant("Crate", "west");
     // A restore of all tenants would bring this one back.
     world.store().remove_tenant("Ladder", "east");
     let restore = "col restore --all --from n --merge --force --verify --tenant";
-    let typo = world.run(&format!("{restore} west,wset")).with(10);
+    let typo = world
+        .run(&format!("{restore} west,wset"))
+        .exits(Exit::NotFound);
     typo.assert_has_words("none of the archives has a tenant `wset`");
-    let plan = world.run(&format!("{restore} west --dry-run")).with(0);
+    let plan = world.run(&format!("{restore} west --dry-run")).succeeds();
     plan.assert_has_words("not touched Ladder");
     assert_eq!(world.store().count("Crate"), 2);
-    world.run(&format!("{restore} w*")).with(0);
+    world.run(&format!("{restore} w*")).succeeds();
     assert!(world.store().dump("Crate") == crates && world.store().tenants("Ladder").is_empty());
-    world.run(&format!("{restore} west,east")).with(0);
+    world.run(&format!("{restore} west,east")).succeeds();
     assert_eq!(world.store().count("Ladder"), 1);
 }
 
@@ -63,7 +65,7 @@ fn a_word_of_tenant_must_fit_one_file_of_another_program() {
     let files = format!("{} {}", file("crates.json"), file("ladders.json"));
     world
         .run(&format!("col restore {files} --tenant west --verify"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().collections(), ["Crate"]);
     assert_eq!(properties(&world, "Crate"), [r#"{"name":"flat"}"#]);
 }
@@ -75,12 +77,14 @@ fn a_tenant_that_only_an_older_archive_has_is_no_success() {
     let older = world.run("col backup Crate -o n").path();
     let older = older.file_name().unwrap().to_string_lossy();
     world.store().remove_tenant("Crate", "west");
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     world.store().remove_tenant("Ladder", "west");
     let restore = "col restore --from n --tenant west --merge --force";
-    let alone = world.run(&format!("{restore} --latest Crate")).with(10);
+    let alone = world
+        .run(&format!("{restore} --latest Crate"))
+        .exits(Exit::NotFound);
     alone.assert_has_words(&format!("has no tenant `west`, but the older `{older}`"));
-    let all = world.run(&format!("{restore} --all")).with(10);
+    let all = world.run(&format!("{restore} --all")).exits(Exit::NotFound);
     all.assert_has_words(&older);
     assert!(world.store().tenants("Ladder").contains_key("west"));
     let hint = all
@@ -89,6 +93,6 @@ fn a_tenant_that_only_an_older_archive_has_is_no_success() {
         .find_map(|it| it.strip_prefix("elysiactl col restore"));
     world
         .run(&format!("col restore {} --force", hint.unwrap()))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Crate"), 3);
 }

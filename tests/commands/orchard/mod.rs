@@ -25,7 +25,7 @@ fn orchard(names: &str) -> World {
     let files = Vec::from_iter(names.split(' ').map(|it| file(&format!("{it}.json"))));
     world
         .run(&format!("col restore {}", files.join(" ")))
-        .with(0);
+        .succeeds();
     world
 }
 
@@ -37,7 +37,7 @@ fn properties(world: &World, name: &str) -> Vec<String> {
 #[test]
 fn a_check_says_that_it_has_not_checked_keyword_searches() {
     let world = orchard("apples");
-    let checked = world.run("col check Apple").with(0);
+    let checked = world.run("col check Apple").succeeds();
     assert!(
         checked
             .stdout
@@ -45,10 +45,10 @@ fn a_check_says_that_it_has_not_checked_keyword_searches() {
     );
     world
         .run("col check Apple --json")
-        .with(0)
+        .succeeds()
         .assert_has_words("keyword searches");
     world
         .run("col check --help")
-        .with(0)
+        .succeeds()
         .assert_has_words("Keyword searches");
 }

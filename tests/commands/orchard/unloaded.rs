@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Fault, Rule, When};
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 use super::{NIGHT, file, orchard};
 
@@ -19,7 +19,7 @@ fn damage(world: &World, is_lazy: bool) {
 /// `Apple` and the tenant `west` of `Crate` are damaged after a backup. `Grower` is intact.
 fn damaged(is_lazy: bool) -> World {
     let world = orchard("apples growers crates");
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     damage(&world, is_lazy);
     world
 }
@@ -39,32 +39,37 @@ fn only_rm_deletes_it_and_says_that_nothing_was_counted() {
     let world = damaged(false);
     world
         .run("col rm Apple")
-        .with(15)
+        .exits(Exit::Declined)
         .assert_has_words("objects could not be counted");
     for flag in ["", "--delete-schema"] {
         let cleared = world.run(&format!("col clear Apple --force {flag} {BRIEFLY}"));
-        cleared.with(5).assert_has_words(APPLE);
+        cleared.exits(Exit::Exhausted).assert_has_words(APPLE);
     }
-    world.run("col ls").with(0).assert_has_words(CRATE);
+    world.run("col ls").succeeds().assert_has_words(CRATE);
     assert_eq!(world.store().collections().len(), 3);
-    world.run("col rm Apple Crate --force").with(0);
+    world.run("col rm Apple Crate --force").succeeds();
     assert_eq!(world.store().collections(), ["Grower"]);
     world
         .run("col restore --all --from n --verify --exclude Grower")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 fn a_restore_of_everything_continues_with_the_collections_that_load() {
     let world = orchard("growers crates");
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let before = world.store().dump("Grower");
-    world.run("col rm Grower --force").with(0);
+    world.run("col rm Grower --force").succeeds();
     world.store().damage("Crate", "west", false);
     let all = format!("col restore --all --from n --verify --resume {BRIEFLY}");
-    world.run(&all).with(5).assert_has_words(CRATE);
+    world
+        .run(&all)
+        .exits(Exit::Exhausted)
+        .assert_has_words(CRATE);
     assert_eq!(world.store().dump("Grower"), before);
-    let merged = world.run(&format!("{all} --merge --force")).with(5);
+    let merged = world
+        .run(&format!("{all} --merge --force"))
+        .exits(Exit::Exhausted);
     merged.assert_has_words("`Crate` is left out");
     merged.assert_has_words("done: restore of `Grower`");
 }
@@ -87,7 +92,7 @@ fn rm_keeps_a_protected_collection_and_one_that_loads_after_its_plan() {
     });
     world
         .run("col rm Crate --force")
-        .with(13)
+        .exits(Exit::Difference)
         .assert_has_words("the server has loaded it");
     assert_eq!(world.store().collections().len(), 3);
 }
@@ -100,7 +105,7 @@ fn a_restore_names_the_state_and_the_way_back() {
         for (name, state) in [("Apple", APPLE), ("Crate", CRATE)] {
             let restore =
                 format!("col restore --from n --latest {name} --replace --force {BRIEFLY}");
-            let text = world.run(&restore).with(5).words();
+            let text = world.run(&restore).exits(Exit::Exhausted).words();
             assert!(
                 text.contains(state) && text.contains("copy the server's data folder"),
                 "{text}"
@@ -127,9 +132,9 @@ fn status_offers_the_removal_only_if_nothing_is_loaded_and_an_archive_exists() {
         let world = damaged(is_lazy);
         world
             .run(&format!("col restore {}", file("ladders.json")))
-            .with(0);
+            .succeeds();
         world.store().damage("Ladder", "east", is_lazy);
-        let status = world.run("status --from n --json").with(13);
+        let status = world.run("status --from n --json").exits(Exit::Difference);
         for (name, is_offered) in [("Apple", true), ("Crate", !is_lazy), ("Ladder", false)] {
             let remedy = remedy(&status, name);
             assert!(
@@ -155,7 +160,7 @@ fn a_job_waits_for_a_server_that_is_still_loading() {
     let backup = world.start("col backup Apple -o m --verify --retry-for 1m");
     backup.says(APPLE);
     store.restore(&intact);
-    backup.wait().with(0);
+    backup.wait().succeeds();
 }
 
 #[test]
@@ -166,11 +171,11 @@ fn a_copy_continues_with_the_collections_that_need_no_broken_one() {
         file("trees.csv"),
         file("tree.schema.json")
     );
-    world.run(&trees).with(0);
+    world.run(&trees).succeeds();
     world.store().damage("Grower", "", false);
     world.store().damage("Crate", "west", false);
     let copy = format!("col copy Apple Crate Grower Tree --to : --name-suffix Copy {BRIEFLY}");
-    let copied = world.run(&copy).with(5);
+    let copied = world.run(&copy).exits(Exit::Exhausted);
     copied.assert_has_words("`Tree` is left out, because it refers to `Grower`");
     copied.assert_has_words(CRATE);
     assert_eq!(
@@ -185,7 +190,7 @@ fn a_sync_updates_the_intact_standby_and_leaves_the_others_as_they_are() {
     let sync = format!("col copy Apple Crate Grower --to : --name-suffix Copy --sync {BRIEFLY}");
     for (suffix, is_lazy) in [("", false), ("", true), ("Copy", false)] {
         let world = orchard("apples growers crates");
-        world.run(&sync).with(0);
+        world.run(&sync).succeeds();
         world.store().advance_clock(Duration::from_secs(2));
         let body = r#"{"class": "Grower", "properties": {"name": "new"}, "vector": [1, 1, 0]}"#;
         support::post(world.sandbox.addr(), "/v1/objects", body);
@@ -193,7 +198,10 @@ fn a_sync_updates_the_intact_standby_and_leaves_the_others_as_they_are() {
         world
             .store()
             .damage(&format!("Crate{suffix}"), "west", is_lazy);
-        world.run(&sync).with(5).assert_has_words("--exclude");
+        world
+            .run(&sync)
+            .exits(Exit::Exhausted)
+            .assert_has_words("--exclude");
         let counts = ["AppleCopy", "CrateCopy", "GrowerCopy"].map(|it| world.store().count(it));
         assert_eq!(counts, [3, 3, 3], "{suffix} {is_lazy}");
     }
@@ -210,7 +218,7 @@ fn a_backup_names_a_broken_tenant_and_its_hint_saves_the_others() {
     world.sandbox.faults().add(silence);
     let failed = world
         .run(&format!("{night} --timeout 300ms {BRIEFLY}"))
-        .with(5);
+        .exits(Exit::Exhausted);
     failed.assert_has_words(&format!("{CRATE} its tenant `west`"));
     world.sandbox.faults().clear();
 
@@ -221,13 +229,13 @@ fn a_backup_names_a_broken_tenant_and_its_hint_saves_the_others() {
     for _ in 0..3 {
         world
             .run(&format!("{night} --skip-inactive"))
-            .with(0)
+            .succeeds()
             .assert_has_words("2 objects");
     }
     assert!(world.path().join(last_copy).exists());
     world.store().remove_tenant("Crate", "west");
     world
         .run("col restore --all --from n --tenant west --merge --force")
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Crate"), 3);
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::shop::{
     archives, column, counts, fix, follow, lines, new_machine, plain, problems, recover_by_status,
@@ -34,7 +34,7 @@ fn solve(world: &World) {
             } else {
                 ""
             };
-            follow(world, choice, number, flags).with(0);
+            follow(world, choice, number, flags).succeeds();
         }
     }
     panic!("the fixes lead nowhere: {:#?}", problems(world));
@@ -47,16 +47,16 @@ fn the_replace_of_one_tenant_does_not_explain_the_loss_of_the_others() {
     for imported in [0, 200] {
         let world = saved(tenanted(&["a", "b", "c", "d"]), "keep_last = 1");
         let whole = archives(&world, "Doc").remove(0);
-        world.run("col clear Doc --method by-id --force").with(0);
+        world.run("col clear Doc --method by-id --force").succeeds();
         if imported == 0 {
-            world.run("col backup").with(0);
+            world.run("col backup").succeeds();
         } else {
             world.store().fill("Doc", imported, 4, 2);
-            world.run("col clear Doc --tenant b,c,d --force").with(0);
+            world.run("col clear Doc --tenant b,c,d --force").succeeds();
         }
         world
             .run(&format!("col restore {whole} --tenant a --replace --force"))
-            .with(0);
+            .succeeds();
         solve(&world);
         assert_eq!(counts(&recover_by_status(&world)), "Doc=40");
     }
@@ -69,13 +69,13 @@ fn a_replace_that_has_kept_a_write_explains_what_it_has_deleted_and_no_more() {
     let good = archives(&world, "Leaf").remove(0);
     let store = world.store().clone();
     store.fill("Leaf", 30, 4, 2);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world.at_request(1, ("DELETE", "/v1/batch/objects"), move || {
         store.fill("Leaf", 1, 4, 3)
     });
     world
         .run(&format!("col restore {good} --replace --force"))
-        .with(3);
+        .exits(Exit::Incomplete);
     assert!(!column(&problems(&world), "remedy").contains("--merge"));
     for at in 0..3 {
         world
@@ -104,10 +104,10 @@ fn a_small_collection_is_part_of_the_loss_of_its_server() {
         world
             .store()
             .fill(if is_created_again { "Main" } else { "New" }, 30, 4, 2);
-        world.run("col backup").with(0);
+        world.run("col backup").succeeds();
         if !is_created_again {
-            world.run("col restore --latest Main").with(0);
-            world.run("col backup").with(0);
+            world.run("col restore --latest Main").succeeds();
+            world.run("col backup").succeeds();
         }
         solve(&world);
         assert_eq!(recover_by_status(&world).store().count("Small"), 10);
@@ -121,18 +121,22 @@ fn a_backup_does_not_decide_about_a_collection_that_has_shrunk_and_was_held_back
         let world = plain(&["Small"]);
         world.store().fill("Main", 50, 4, 1);
         let world = saved(world, "keep_last = 1");
-        world.run("col clear Small --method by-id --force").with(0);
+        world
+            .run("col clear Small --method by-id --force")
+            .succeeds();
         world.store().fill("Small", 2, 4, 2);
-        world.run("col backup").with(0);
+        world.run("col backup").succeeds();
         lose_the_server(&world);
-        world.run(ALL).with(15);
-        world.run("col backup").with(0);
-        world.run("status --state-dir elsewhere").with(13);
+        world.run(ALL).exits(Exit::Declined);
+        world.run("col backup").succeeds();
+        world
+            .run("status --state-dir elsewhere")
+            .exits(Exit::Difference);
         let expected = if is_wanted {
             solve(&world);
             "Main=50 Small=12"
         } else {
-            follow(&world, &column(&problems(&world), "remedy"), 2, "").with(0);
+            follow(&world, &column(&problems(&world), "remedy"), 2, "").succeeds();
             "Main=50"
         };
         assert_eq!(counts(&recover_by_status(&world)), expected);
@@ -146,13 +150,13 @@ fn a_backup_does_not_decide_about_a_collection_that_an_application_has_created_a
         let world = plain(&["Small"]);
         world.store().fill("Main", 50, 4, 1);
         let world = saved(world, "");
-        world.run("col rm Main Small --force").with(0);
+        world.run("col rm Main Small --force").succeeds();
         world.store().fill("Small", 8, 4, 2);
-        world.run(ALL).with(7);
+        world.run(ALL).exits(Exit::TargetRefused);
         if is_deleted {
-            world.run("col rm Small --force").with(0);
+            world.run("col rm Small --force").succeeds();
         }
-        world.run("col backup").with(0);
+        world.run("col backup").succeeds();
         solve(&world);
         assert_eq!(counts(&world), expected);
     }
@@ -180,16 +184,22 @@ fn status_knows_what_the_restore_says_about_a_vectorizer() {
     support::post(world.sandbox.addr(), "/v1/schema", &schema.to_string());
     world.store().fill("A", 5, 4, 1);
     let world = saved(world, "");
-    assert!(!world.run("status").with(0).stdout.contains("--revectorize"));
+    assert!(
+        !world
+            .run("status")
+            .succeeds()
+            .stdout
+            .contains("--revectorize")
+    );
     world.store().fill("A", 2, 0, 2);
-    world.run("col backup").with(0);
-    let printed = world.run("status").with(0).stdout;
+    world.run("col backup").succeeds();
+    let printed = world.run("status").succeeds().stdout;
     lose_the_server(&world);
-    world.run(ALL).with(15);
-    follow(&world, &printed, 0, "--dry-run").with(0);
+    world.run(ALL).exits(Exit::Declined);
+    follow(&world, &printed, 0, "--dry-run").succeeds();
     let status = format!("status --from out --cluster-label {}", world.sandbox.url());
     let found = column(
-        &lines(&new_machine(&world), &status, "finding", 13),
+        &lines(&new_machine(&world), &status, "finding", Exit::Difference),
         "message",
     );
     assert!(
@@ -202,7 +212,7 @@ fn status_knows_what_the_restore_says_about_a_vectorizer() {
 #[ignore = "thorough"]
 fn the_schema_on_the_server_shows_the_references_of_an_encrypted_archive() {
     let world = shop();
-    let key = world.run("key new key").with(0).stdout;
+    let key = world.run("key new key").succeeds().stdout;
     write_profiles(
         &world,
         &[(
@@ -211,13 +221,15 @@ fn the_schema_on_the_server_shows_the_references_of_an_encrypted_archive() {
             "activate_tenants = true\ncollections = ['Order']",
         )],
     );
-    world.run(&format!("col backup --encrypt-to {key}")).with(0);
+    world
+        .run(&format!("col backup --encrypt-to {key}"))
+        .succeeds();
     assert!(column(&problems(&world), "message").contains("it refers to `Customer`"));
     fix(&world, "");
     assert!(
         world
             .run("status")
-            .with(0)
+            .succeeds()
             .stdout
             .contains("--decrypt-with")
     );
@@ -232,13 +244,13 @@ fn the_growth_of_one_tenant_does_not_hide_what_a_replace_cannot_explain() {
     store.fill("Doc", 100, 4, 2);
     store.add_tenant("Doc", "b", Activity::Hot);
     store.fill("Doc", 20, 4, 3);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world
         .run(&format!("col restore {good} --tenant a --replace --force"))
-        .with(0);
+        .succeeds();
     store.remove_tenant("Doc", "b");
     store.add_tenant("Doc", "c", Activity::Hot);
     store.fill("Doc", 10, 4, 4);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     assert!(column(&problems(&world), "remedy").contains("--merge"));
 }

@@ -8,7 +8,7 @@ use elysiactl::model::Definition;
 use elysiactl::storage::Local;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
-use support::program::World;
+use support::program::{Exit, World};
 
 use crate::recovery::shop::{NIGHT, archives, counts, new_machine, plain};
 
@@ -36,25 +36,25 @@ fn a_backup_that_had_only_begun_is_not_from_before_a_time() {
     add_archive(&world, "2020-01-01T02:00:00Z");
     world
         .run("col restore --from out --at 2020-01-01T02:30Z")
-        .with(10);
+        .exits(Exit::NotFound);
     world
         .run("col restore --from out --at 2020-01-01T03:30Z")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 fn an_archive_from_the_future_hides_and_replaces_no_other() {
     let world = plain(&["A"]);
     add_archive(&world, "2999-01-01T02:00:00Z");
-    world.run("col backup A -o out").with(0);
+    world.run("col backup A -o out").succeeds();
     world
         .run("backups prune --from out --keep-within 1d --force")
-        .with(0);
+        .succeeds();
     assert_eq!(archives(&world, "A").len(), 2);
-    world.run("backups check --from out").with(0);
+    world.run("backups check --from out").succeeds();
     let new = new_machine(&world);
     new.run("col restore --from out --latest")
-        .with(0)
+        .succeeds()
         .assert_says("dated in the future");
     assert_eq!(counts(&new), "A=10");
 }
@@ -66,7 +66,7 @@ fn the_last_run_is_the_one_that_came_last() {
     // Earlier releases recorded no order.
     for order in [Some(future.as_microsecond()), None] {
         let world = plain(&["A"]);
-        world.run(NIGHT).with(0);
+        world.run(NIGHT).succeeds();
         for file in std::fs::read_dir(world.at("out/.runs")).unwrap() {
             let path = file.unwrap().path();
             let mut run: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
@@ -75,10 +75,10 @@ fn the_last_run_is_the_one_that_came_last() {
             std::fs::write(path, run.to_string()).unwrap();
         }
         world.store().fill("A", 1, 4, 2);
-        world.run(NIGHT).with(0);
-        world.run("backups check --from out").with(0);
+        world.run(NIGHT).succeeds();
+        world.run("backups check --from out").succeeds();
         let new = new_machine(&world);
-        new.run("col restore --from out --run latest").with(0);
+        new.run("col restore --from out --run latest").succeeds();
         assert_eq!(counts(&new), "A=11");
     }
 }

@@ -24,8 +24,8 @@ fn remove_hidden(world: &World, start: &str) {
 fn an_older_archive_is_not_taken_in_silence() {
     for (hidden, why) in [(".A", "missing"), (".runs", "missing"), (".", "damaged")] {
         let world = plain(&["A"]);
-        world.run(NIGHT).with(0);
-        world.run(NIGHT).with(0);
+        world.run(NIGHT).succeeds();
+        world.run(NIGHT).succeeds();
         let all = archives(&world, "A");
         remove_hidden(&world, hidden);
         match why {
@@ -40,7 +40,7 @@ fn an_older_archive_is_not_taken_in_silence() {
             let restore = format!("col restore --from out {words} --dry-run");
             new_machine(&world)
                 .run(&restore)
-                .with(0)
+                .succeeds()
                 .assert_says(&warning);
         }
     }
@@ -49,17 +49,19 @@ fn an_older_archive_is_not_taken_in_silence() {
 #[test]
 fn without_the_records_of_runs_deleted_collections_come_back_with_a_warning() {
     let world = plain(&["A", "B", "C"]);
-    world.run(NIGHT).with(0);
-    world.run("col rm C --force").with(0);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
+    world.run("col rm C --force").succeeds();
+    world.run(NIGHT).succeeds();
     let new = new_machine(&world);
     assert!(
         !new.run(&format!("{ALL} --dry-run"))
-            .with(0)
+            .succeeds()
             .stderr
             .contains("no records")
     );
     remove_hidden(&world, ".");
-    new.run(ALL).with(0).assert_says("has no records of runs");
+    new.run(ALL)
+        .succeeds()
+        .assert_says("has no records of runs");
     assert_eq!(counts(&new), "A=10 B=10 C=10");
 }

@@ -1,6 +1,6 @@
 //! A restore that finds damage is finished by the one command that it prints.
 
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::recovery::shop::{
     NIGHT, column, contents, counts, damage, flip, follow, follow_hint, lines, listed_runs,
@@ -10,14 +10,19 @@ use crate::recovery::shop::{
 const RESTORE: &str = "col restore --from out --run latest --verify";
 
 fn after_two_nights(world: World) -> World {
-    world.run(NIGHT).with(0);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
+    world.run(NIGHT).succeeds();
     world
 }
 
 fn statuses(world: &World, name: &str) -> String {
     column(
-        &lines(world, &format!("backups ls {name} --from out"), "backup", 0),
+        &lines(
+            world,
+            &format!("backups ls {name} --from out"),
+            "backup",
+            Exit::Done,
+        ),
         "status",
     )
 }
@@ -29,12 +34,12 @@ fn the_printed_command_finishes_the_job_whichever_archives_are_damaged() {
         let world = after_two_nights(shop());
         damaged.iter().for_each(|name| damage(&world, name));
         let new = new_machine(&world);
-        let failed = new.run(RESTORE).with(13);
+        let failed = new.run(RESTORE).exits(Exit::Difference);
         for name in damaged {
             assert_eq!(statuses(&world, name), "verified damaged");
         }
         assert_eq!(column(&listed_runs(&world), "status"), "complete damaged");
-        follow_hint(&new, &failed).with(0);
+        follow_hint(&new, &failed).succeeds();
         assert_eq!(contents(&new), contents(&world), "{damaged:?}");
         assert_eq!((new.jobs().len(), new.unfinished()), (1, None));
         assert_eq!(world.hidden("out"), [""; 0]);
@@ -49,14 +54,14 @@ fn the_same_command_with_resume_takes_the_older_archive_too() {
     for point in ["--latest", "--run latest"] {
         let new = new_machine(&world);
         let words = format!("col restore --from out {point}");
-        new.run(&words).with(13);
+        new.run(&words).exits(Exit::Difference);
         assert_eq!(
             new.store().tenants("Customer"),
             world.store().tenants("Customer")
         );
         match point {
-            "--latest" => new.run(&format!("{words} --resume")).with(0),
-            _ => follow_hint(&new, &new.run(&words).with(13)).with(0),
+            "--latest" => new.run(&format!("{words} --resume")).succeeds(),
+            _ => follow_hint(&new, &new.run(&words).exits(Exit::Difference)).succeeds(),
         };
         assert_eq!(contents(&new), contents(&world), "{point}");
         let mark = format!(
@@ -74,8 +79,8 @@ fn a_merge_is_finished_by_its_printed_command() {
     damage(&world, "A");
     let failed = world
         .run("col restore A --from out --latest --merge --force")
-        .with(13);
-    follow_hint(&world, &failed).with(0);
+        .exits(Exit::Difference);
+    follow_hint(&world, &failed).succeeds();
     assert_eq!((contents(&world), world.unfinished()), (before, None));
 }
 
@@ -92,14 +97,14 @@ fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
     );
     for words in [RESTORE, &by_path] {
         let new = new_machine(&world);
-        let failed = new.run(words).with(13);
+        let failed = new.run(words).exits(Exit::Difference);
         assert_eq!(statuses(&world, "B"), "verified");
-        follow_hint(&new, &failed).with(0);
+        follow_hint(&new, &failed).succeeds();
         assert_eq!(counts(&new), "A=10 B=10");
     }
     let ended = new_machine(&world)
         .run("col restore --from out --latest")
-        .with(0);
+        .succeeds();
     ended.assert_says("is used, because the newer");
 }
 
@@ -107,26 +112,26 @@ fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
 #[ignore = "thorough"]
 fn objects_of_two_archives_are_never_mixed() {
     let world = plain(&["A"]);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let older = newest(&world, "A");
     world.store().fill("A", 20, 4, 2);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let new = new_machine(&world);
     let words = format!("{RESTORE} --batch-size 5 --workers 1");
     new.run_killed(&words, 4, ("POST", "/v1/batch/objects"), Moment::Before);
     let resume = format!("jobs resume {}", new.unfinished().unwrap());
     new.run(&format!("{resume} --use-archive {}", older.display()))
-        .with(8);
+        .exits(Exit::Mismatch);
     damage(&world, "A");
-    let failed = new.run(&resume).with(13);
+    let failed = new.run(&resume).exits(Exit::Difference);
     // The older archive is much smaller, so the first command lists the others.
-    follow(&new, &failed.stderr, 1, "").with(15);
-    new.run(&resume).with(8);
+    follow(&new, &failed.stderr, 1, "").exits(Exit::Declined);
+    new.run(&resume).exits(Exit::Mismatch);
     new.run(&format!(
         "{resume} --use-archive {} --restart --force",
         older.display()
     ))
-    .with(0);
+    .succeeds();
     assert_eq!(counts(&new), "A=10");
 }
 
@@ -134,25 +139,25 @@ fn objects_of_two_archives_are_never_mixed() {
 #[ignore = "thorough"]
 fn a_damaged_base_is_replaced_together_with_its_differentials() {
     let world = plain(&["A", "B"]);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let differential = format!("{NIGHT} --differential");
-    world.run(&differential).with(0);
+    world.run(&differential).succeeds();
     let base = newest(&world, "B");
-    world.run(&differential).with(0);
-    world.run(&differential).with(0);
+    world.run(&differential).succeeds();
+    world.run(&differential).succeeds();
     assert_eq!(newest(&world, "B"), base, "the others are named `B_diff_`");
     damage(&world, "B");
     let new = new_machine(&world);
-    let failed = new.run(RESTORE).with(13);
+    let failed = new.run(RESTORE).exits(Exit::Difference);
     assert_eq!(
         statuses(&world, "B"),
         "verified damaged incomplete incomplete"
     );
-    follow_hint(&new, &failed).with(0);
+    follow_hint(&new, &failed).succeeds();
     assert_eq!(contents(&new), contents(&world));
     // Without its base, a differential cannot even be opened.
     std::fs::remove_dir_all(base).unwrap();
     let new = new_machine(&world);
-    follow_hint(&new, &new.run(RESTORE).with(13)).with(0);
+    follow_hint(&new, &new.run(RESTORE).exits(Exit::Difference)).succeeds();
     assert_eq!(contents(&new), contents(&world));
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::shop::{column, follow, lines, plain, problems, saved, tenanted, write_profiles};
 
@@ -76,7 +76,7 @@ fn guessed_catalogue(vector: Option<&str>) -> World {
 /// The remedy of the only note with this topic.
 #[track_caller]
 fn remedy_of_note(world: &World, topic: &str) -> String {
-    let mut all = lines(world, "status", "finding", 0);
+    let mut all = lines(world, "status", "finding", Exit::Done);
     all.retain(|it| it["topic"] == topic && !it["remedy"].is_null());
     assert_eq!(all.len(), 1, "{all:#?}");
     column(&all, "remedy")
@@ -109,7 +109,7 @@ fn status_names_what_a_merge_would_keep_of_a_guessed_schema() {
             assert!(!remedy.contains("col clear") && !remedy.contains("col rm"));
         };
         check();
-        world.run("col backup").with(0);
+        world.run("col backup").succeeds();
         check();
     }
 }
@@ -117,7 +117,7 @@ fn status_names_what_a_merge_would_keep_of_a_guessed_schema() {
 #[test]
 fn a_further_property_is_a_reason_for_the_flag_but_not_for_the_runbook() {
     let world = saved(plain(&["Note"]), "");
-    world.run("col clear Note --force").with(0);
+    world.run("col clear Note --force").succeeds();
     let remedy = column(&problems(&world), "remedy");
     assert!(!remedy.contains("schema"), "{remedy}");
 
@@ -132,10 +132,12 @@ fn a_further_property_is_a_reason_for_the_flag_but_not_for_the_runbook() {
 #[ignore = "thorough"]
 fn status_claims_no_difference_from_a_schema_that_it_cannot_decrypt() {
     let world = plain(&["Note"]);
-    let key = world.run("key new key").with(0).stdout;
+    let key = world.run("key new key").succeeds().stdout;
     write_profiles(&world, &[("default", &world, "")]);
-    world.run(&format!("col backup --encrypt-to {key}")).with(0);
-    world.run("col clear Note --force").with(0);
+    world
+        .run(&format!("col backup --encrypt-to {key}"))
+        .succeeds();
+    world.run("col clear Note --force").succeeds();
     let remedy = column(&problems(&world), "remedy");
     assert!(remedy.contains("may differ: only the key"), "{remedy}");
 }
@@ -145,7 +147,7 @@ fn the_command_for_a_tenant_says_why_it_forces_the_schema() {
     let world = saved(tenanted(&["a", "b", "c"]), "");
     world.store().remove_tenant("Doc", "a");
     assert!(!remedy_of_note(&world, "tenants").contains("schema"));
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     let remedy = remedy_of_note(&world, "tenants");
     assert!(
         remedy.contains("--force-schema is a precaution"),
@@ -172,33 +174,38 @@ fn the_command_for_a_tenant_says_why_it_forces_the_schema() {
 fn a_plan_shows_the_differences_of_the_schemas_above_its_question() {
     let world = guessed_catalogue(Some("default"));
     let restore = "col restore --latest Product --merge --force-schema";
-    let dry_run = world.run(&format!("{restore} --dry-run")).with(0).stderr;
+    let dry_run = world.run(&format!("{restore} --dry-run")).succeeds().stderr;
     let (_, warned) = dry_run.split_once("differs from the archive: ").unwrap();
     let differences = warned.lines().next().unwrap();
     assert!(differences.contains(r#"expected "dot", found "cosine""#));
     let line = format!("schema differs {differences}");
-    world.run(restore).with(15).assert_has_words(&line);
+    world
+        .run(restore)
+        .exits(Exit::Declined)
+        .assert_has_words(&line);
 
-    world.run("col restore --latest Product --name Old").with(0);
+    world
+        .run("col restore --latest Product --name Old")
+        .succeeds();
     let copy = world.run("col copy Old Product --merge --force-schema");
-    copy.with(15).assert_has_words(&line);
+    copy.exits(Exit::Declined).assert_has_words(&line);
     let equal = world.run("col restore --latest Product --name Old --merge");
-    assert!(!equal.with(15).has("schema differs"));
+    assert!(!equal.exits(Exit::Declined).has("schema differs"));
 }
 
 #[test]
 fn a_collection_that_has_vanished_since_the_last_backup_is_a_note_with_its_restore() {
     let world = catalogue(None);
     world.store().fill("Scratch", 1, 4, 1);
-    world.run("col backup").with(0);
-    world.run("col rm Scratch --force").with(0);
-    world.run("col backup").with(0);
-    assert!(!world.run("status").with(0).has("only if"));
+    world.run("col backup").succeeds();
+    world.run("col rm Scratch --force").succeeds();
+    world.run("col backup").succeeds();
+    assert!(!world.run("status").succeeds().has("only if"));
 
     delete_product(&world);
     let remedy = remedy_of_note(&world, "backups");
     assert!(!remedy.contains("Scratch"), "{remedy}");
-    follow(&world, &remedy, 0, "").with(0);
+    follow(&world, &remedy, 0, "").succeeds();
     assert_eq!(world.store().count("Product"), 4);
 }
 
@@ -208,9 +215,9 @@ fn restore_over_a_stopped_job(world: &World, name: &str, flags: &str) {
     let slowly = format!("{restore} --batch-size 1 --workers 1 {flags}");
     world.run_killed(&slowly, 3, ("POST", "/v1/batch/objects"), Moment::After);
     assert!(column(&problems(world), "remedy").starts_with("`elysiactl jobs resume"));
-    world.run(&format!("col backup {name}")).with(0);
+    world.run(&format!("col backup {name}")).succeeds();
     send(world, "DELETE", "schema/Copy", &Value::Null);
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
 }
 
 /// Runs the fix for the stopped job, which must be a cancellation, and returns what that prints.
@@ -220,7 +227,7 @@ fn cancel_by_status(world: &World) -> String {
     let remedy = problem["remedy"].as_str().unwrap();
     assert!(remedy.starts_with("`elysiactl jobs cancel"), "{problem}");
     assert!(problem["message"].as_str().unwrap().contains("re-created"));
-    let ended = follow(world, remedy, 0, "--force").with(0);
+    let ended = follow(world, remedy, 0, "--force").succeeds();
     assert_eq!(world.unfinished(), None);
     ended.stderr
 }

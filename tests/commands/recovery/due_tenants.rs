@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use elysiactl::sandbox::Activity::{Cold, Hot};
 use elysiactl::sandbox::sample_definition;
 use support::budget;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::points::{ALL, night, objects_in, write};
 use super::shop::{
@@ -40,7 +40,7 @@ fn objects_in_newest(world: &World) -> u64 {
 
 fn assert_recovers(world: &World) {
     let new = new_machine(world);
-    new.run(ALL).with(0);
+    new.run(ALL).succeeds();
     assert_eq!(contents(&new), contents(world));
 }
 
@@ -60,7 +60,7 @@ fn a_tenant_is_read_in_the_night_after_it_has_become_inactive_and_then_rests() {
     world.store().add_tenant("Doc", "new", Cold);
     write(&world, "new", 2);
     assert_eq!(objects_read(&world, "a"), 11);
-    world.run("status").with(0);
+    world.run("status").succeeds();
     assert_recovers(&world);
 }
 
@@ -81,7 +81,7 @@ fn a_tenant_that_the_backup_has_left_active_is_due_although_it_sleeps_at_the_end
         store.set_activity("Doc", "x", Cold);
     });
     world.sandbox.faults().clear();
-    backup.wait().with(0);
+    backup.wait().succeeds();
     assert_eq!(world.store().tenants("Doc")["x"], Cold);
     assert_eq!(objects_read(&world, "ab"), 30);
     assert_eq!(objects_read(&world, "ab"), 20);
@@ -94,7 +94,7 @@ fn a_tenant_that_changes_before_its_verification_is_due() {
         let world = site(&["a", "x", "y"], EVERY_WEEK);
         let mut backup = "col backup".to_owned();
         if is_encrypted {
-            backup += &format!(" --encrypt-to {}", world.run("key new k").with(0).stdout);
+            backup += &format!(" --encrypt-to {}", world.run("key new k").succeeds().stdout);
         }
         let store = world.store().clone();
         let out = world.at("out");
@@ -127,7 +127,7 @@ fn a_tenant_that_changes_before_its_verification_is_due() {
         }
 
         let read = [(); 3].map(|()| {
-            world.run(&backup).with(0);
+            world.run(&backup).succeeds();
             sleep();
             objects_in_newest(&world)
         });
@@ -176,9 +176,11 @@ fn encrypted_tenants_rest_without_the_key_until_the_recipients_change() {
     let world = site(&["alpha", "beta"], EVERY_WEEK);
     world.store().set_activity("Doc", "beta", Cold);
     for name in ["old", "new"] {
-        let key = world.run(&format!("key new {name}")).with(0).stdout;
+        let key = world.run(&format!("key new {name}")).succeeds().stdout;
         let read = [(); 2].map(|()| {
-            world.run(&format!("col backup --encrypt-to {key}")).with(0);
+            world
+                .run(&format!("col backup --encrypt-to {key}"))
+                .succeeds();
             objects_in_newest(&world)
         });
         assert_eq!(read, [20, 10], "{name}");
@@ -187,7 +189,7 @@ fn encrypted_tenants_rest_without_the_key_until_the_recipients_change() {
     assert!(manifest.contains("restore point") && !manifest.contains("beta"));
     let new = new_machine(&world);
     new.run(&format!("{ALL} --decrypt-with {}", world.at("new")))
-        .with(0);
+        .succeeds();
     assert_eq!(contents(&new), contents(&world));
 }
 
@@ -201,7 +203,7 @@ fn tenant_taken_back(keys: &str) -> World {
     let undo = "--tenant b --replace --force";
     world
         .run(&format!("col restore {} {undo}", good.display()))
-        .with(0);
+        .succeeds();
     assert_eq!(objects_in(&world, "b"), 10);
     world
 }
@@ -227,9 +229,12 @@ fn a_changed_tenant_that_backups_skip_gives_3_until_the_fix_of_status_has_read_i
         "{message}"
     );
     assert_eq!(objects_read(&world, "a"), 10);
-    new_machine(&world).run(ALL).with(3).assert_says(": b");
+    new_machine(&world)
+        .run(ALL)
+        .exits(Exit::Incomplete)
+        .assert_says(": b");
     fix(&world, "");
-    world.run("status").with(0);
+    world.run("status").succeeds();
     assert_recovers(&world);
 }
 
@@ -246,12 +251,12 @@ fn a_backup_replaces_a_stopped_one_that_treats_inactive_tenants_differently() {
         Moment::After,
     );
     assert_ne!(world.store().tenants("Doc"), states);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     assert_eq!(world.store().tenants("Doc"), states);
     let message = problems(&world)[0]["message"].to_string();
     assert!(message.contains("was to activate tenants"), "{message}");
     fix(&world, "");
-    world.run("status").with(0);
+    world.run("status").succeeds();
     assert_eq!(hidden_with_suffix(&world, ".dropped"), 0);
 }
 
@@ -289,7 +294,7 @@ fn created_again() -> (World, usize) {
     let object = store.object("Doc", &model.tenant, model.id).unwrap();
     let mut definition = sample_definition("Doc");
     definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     store.create(&definition).unwrap();
     store.add_tenant("Doc", "c", Hot);
     store.put(
@@ -307,9 +312,9 @@ fn the_merge_after_a_loss_names_a_tenant_that_was_created_again_while_it_rested(
     let (world, before) = created_again();
     night(&world, "");
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
-    let merged = follow(&world, &remedy, 0, "--force").with(3);
+    let merged = follow(&world, &remedy, 0, "--force").exits(Exit::Incomplete);
     merged.assert_says("fewer objects than their older archives: c");
-    follow(&world, &merged.stderr, 0, "--force").with(0);
+    follow(&world, &merged.stderr, 0, "--force").succeeds();
     assert_eq!(world.store().count("Doc"), before + 1);
 }
 
@@ -317,9 +322,9 @@ fn the_merge_after_a_loss_names_a_tenant_that_was_created_again_while_it_rested(
 #[ignore = "thorough"]
 fn a_refused_recovery_prints_no_command_that_brings_back_only_a_part() {
     let (world, before) = created_again();
-    let refused = world.run(ALL).with(7);
+    let refused = world.run(ALL).exits(Exit::TargetRefused);
     refused.assert_says("lacks tenants that older archives hold: d, e, f;");
-    follow(&world, &refused.stderr, 0, "--force").with(3);
+    follow(&world, &refused.stderr, 0, "--force").exits(Exit::Incomplete);
     fix(&world, "--force");
     assert_eq!(world.store().count("Doc"), before + 1);
 }
@@ -334,7 +339,13 @@ fn tenants_that_were_all_created_again_are_awaited_after_the_merge_of_the_runboo
     for tenant in ["c", "d", "e", "f"] {
         world.store().set_activity("Doc", tenant, Cold);
     }
-    follow(&world, &world.run(ALL).with(7).stderr, 0, "--force").with(3);
+    follow(
+        &world,
+        &world.run(ALL).exits(Exit::TargetRefused).stderr,
+        0,
+        "--force",
+    )
+    .exits(Exit::Incomplete);
     fix(&world, "--force");
     assert_eq!(world.store().count("Doc"), before + 1);
 }
@@ -345,7 +356,7 @@ fn a_recovery_that_is_given_up_leaves_all_its_tenants_awaited() {
     let world = site(&["a", "b", "c"], EVERY_WEEK);
     (0..2).for_each(|_| night(&world, "ab"));
     let before = world.store().dump("Doc");
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     let slow = "--batch-size 4 --workers 1";
     let writes = ("POST", "/v1/batch/objects");
     world.run_killed(&format!("{ALL} {slow}"), 2, writes, Moment::After);
@@ -363,7 +374,7 @@ fn a_lost_collection_returns_together_with_the_shrunk_one_that_it_refers_to() {
         let before = store.dump("Order");
         let customer = store.dump("Customer").remove(0);
         let object = store.object("Customer", &customer.tenant, customer.id);
-        world.run("col rm Order --force").with(0);
+        world.run("col rm Order --force").succeeds();
         for tenant in ["east", "west"] {
             store.remove_tenant("Customer", tenant);
         }
@@ -374,7 +385,7 @@ fn a_lost_collection_returns_together_with_the_shrunk_one_that_it_refers_to() {
             fix(&world, "--force");
         } else {
             let refused = world.run(&format!("{ALL} --exclude Note"));
-            follow(&world, &refused.stderr, 0, "--force").with(0);
+            follow(&world, &refused.stderr, 0, "--force").succeeds();
         }
         assert_eq!(store.dump("Order"), before, "{asks_status}");
     }
@@ -394,14 +405,14 @@ fn backups_of_single_collections_after_a_restore_are_not_given_up_for_the_run_be
     world
         .store()
         .put("Customer", "east", uuid::Uuid::from_u128(1), Some(spoiled));
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world
         .run(&format!("col restore {} --replace --force", good.display()))
-        .with(0);
+        .succeeds();
     for name in ["Customer", "Order"] {
-        world.run(&format!("col backup {name}")).with(0);
+        world.run(&format!("col backup {name}")).succeeds();
     }
     let new = new_machine(&world);
-    new.run(ALL).with(0);
+    new.run(ALL).succeeds();
     assert_eq!(new.store().dump("Customer"), before);
 }

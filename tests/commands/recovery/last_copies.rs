@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Snapshot, Store, sample_definition};
 use serde_json::json;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 use crate::recovery::shop::{archives, flip, lines, newest, plain};
 
@@ -12,7 +12,7 @@ const PRUNE: &str = "backups prune --from out --keep-last 1 --force";
 
 /// The numbers of objects in the archives, sorted.
 fn kept(world: &World) -> Vec<u64> {
-    let all = lines(world, "backups ls --from out", "backup", 0);
+    let all = lines(world, "backups ls --from out", "backup", Exit::Done);
     let mut counts = Vec::from_iter(all.iter().map(|it| it["objects"].as_u64().unwrap()));
     counts.sort_unstable();
     counts
@@ -24,7 +24,7 @@ fn night(world: &World, flags: &str) -> Ended {
     while jiff::Timestamp::now().as_second() == second {
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
-    world.run(&format!("{NIGHT} {flags}")).with(0)
+    world.run(&format!("{NIGHT} {flags}")).succeeds()
 }
 
 fn night_with(world: &World, objects: usize) {
@@ -37,11 +37,11 @@ fn night_with(world: &World, objects: usize) {
 
 /// Runs the first command that a check prints.
 fn accept(world: &World) {
-    let warned = world.run(CHECK).with(0).stderr;
+    let warned = world.run(CHECK).succeeds().stderr;
     let command = warned
         .split('`')
         .find_map(|it| it.strip_prefix("elysiactl "));
-    world.run(command.expect(&warned)).with(0);
+    world.run(command.expect(&warned)).succeeds();
 }
 
 #[test]
@@ -53,18 +53,18 @@ fn the_archive_from_before_a_loss_stays_until_the_loss_is_accepted() {
     }
     assert_eq!(kept(&world), [2, 10]);
     night_with(&world, 12);
-    world.run(PRUNE).with(0);
+    world.run(PRUNE).succeeds();
     assert_eq!(kept(&world), [2, 10, 12]);
-    world.run(CHECK).with(0).assert_says("`A` has shrunk");
+    world.run(CHECK).succeeds().assert_says("`A` has shrunk");
     accept(&world);
     assert_eq!(kept(&world), [2, 10, 12]);
-    let said = world.run(CHECK).with(0).stderr;
+    let said = world.run(CHECK).succeeds().stderr;
     assert!(
         said.lines()
             .all(|it| it.starts_with("note: this check has read no objects")),
         "{said}"
     );
-    world.run(PRUNE).with(0);
+    world.run(PRUNE).succeeds();
     assert_eq!((kept(&world), world.hidden("out")), (vec![12], vec![]));
 }
 
@@ -110,7 +110,7 @@ fn two_clusters_keep_their_archives(has_tenants: bool) {
     }
     assert_eq!(kept(&world), [10, 10, 11]);
     accept(&world);
-    world.run(PRUNE).with(0);
+    world.run(PRUNE).succeeds();
     assert_eq!(kept(&world), [10]);
 }
 
@@ -150,9 +150,9 @@ fn clusters_with_labels_do_not_lock_each_other() {
         let words = format!("col backup --all -o out --batch-size 7 {both} --cluster-label");
         let page = ("GET", "/v1/objects?class=A&limit=7");
         let held = world.start_held(&format!("{words} prod"), 1, page);
-        world.run(&format!("{words} staging {second}")).with(0);
+        world.run(&format!("{words} staging {second}")).succeeds();
         world.sandbox.faults().clear();
-        held.wait().with(0);
+        held.wait().succeeds();
         assert_eq!(kept(&world), [10, 10]);
     }
 }
@@ -165,13 +165,13 @@ fn no_hint_names_the_archive_of_another_cluster() {
             .run(&format!(
                 "col backup A -o out --format jsonl --cluster-label {label}"
             ))
-            .with(0);
+            .succeeds();
     }
     let last = newest(&world, "A");
     flip(&last.join("manifest.json"));
     let failed = world.run(&format!("col restore {} --name B", last.display()));
     failed
-        .with(13)
+        .exits(Exit::Difference)
         .assert_says(&format!("(`{}` of", archives(&world, "A")[0]));
 }
 
@@ -188,9 +188,9 @@ fn the_night_keeps_a_tagged_archive() {
 #[test]
 fn a_folder_that_lacks_a_part_is_not_listed_as_verified() {
     let world = plain(&["A"]);
-    world.run(&format!("{NIGHT} --format jsonl")).with(0);
+    world.run(&format!("{NIGHT} --format jsonl")).succeeds();
     std::fs::remove_dir_all(newest(&world, "A").join("objects")).unwrap();
-    let listed = world.run("backups ls --from out").with(0);
+    let listed = world.run("backups ls --from out").succeeds();
     listed.assert_says("is missing");
     assert!(!listed.stdout.contains("verified"));
 }

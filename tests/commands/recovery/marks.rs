@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity::{Cold, Frozen};
 use elysiactl::sandbox::sample_definition;
 use support::budget;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::points::{night, objects_in, write};
 use super::shop::{archives, flip, follow, newest, problems, tenanted, write_profiles};
@@ -27,14 +27,14 @@ fn a_restore_from_a_copied_archive_without_a_profile_says_which_backup_to_make()
         let world = tenanted(&["a", "b"]);
         let archive = world
             .run(&format!("col backup Doc -o out {flag}"))
-            .with(0)
+            .succeeds()
             .path();
         std::fs::copy(world.path().join(archive), world.at("copy")).unwrap();
         let replace = "col restore ./copy --tenant b --replace --force";
-        assert!(!world.run(replace).with(0).stderr.contains(WHICH_BACKUP));
+        assert!(!world.run(replace).succeeds().stderr.contains(WHICH_BACKUP));
         write(&world, "b", 1);
         world.store().set_activity("Doc", "b", Cold);
-        let replaced = world.run(replace).with(0);
+        let replaced = world.run(replace).succeeds();
         assert_eq!(
             replaced.stderr.contains(WHICH_BACKUP),
             warns,
@@ -46,9 +46,9 @@ fn a_restore_from_a_copied_archive_without_a_profile_says_which_backup_to_make()
 #[test]
 fn a_destination_that_refuses_the_mark_causes_a_warning_and_the_other_one_gets_its_mark() {
     let world = site(&["a", "b"], "skip_inactive = true");
-    let archive = world.run("col backup Doc -o other").with(0).path();
+    let archive = world.run("col backup Doc -o other").succeeds().path();
     write(&world, "b", 1);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     // A mark that cannot be read makes the folder of the archive fail, whoever runs the test.
     let mark = world.at("other/.Doc_job-1.restored");
     std::fs::create_dir(mark).unwrap();
@@ -56,7 +56,7 @@ fn a_destination_that_refuses_the_mark_causes_a_warning_and_the_other_one_gets_i
         "col restore {} --tenant b --replace --force",
         archive.display()
     );
-    let replaced = world.run(&replace).with(0);
+    let replaced = world.run(&replace).succeeds();
     replaced.assert_says("cannot record that tenants of `Doc` were restored");
     replaced.assert_says(WHICH_BACKUP);
     assert!(has_mark(&world));
@@ -79,7 +79,7 @@ fn a_replace_takes_the_copy_before_a_damaged_holder_only_with_the_printed_time()
     flip(&parts.next().unwrap().unwrap().path());
     let replace = "col restore --all --tenant b --replace --force";
     let before = world.writes();
-    let refused = world.run(replace).with(14);
+    let refused = world.run(replace).exits(Exit::Incompatible);
     refused.assert_says(&format!("`{}` is damaged", archives(&world, "Doc")[1]));
     assert_eq!(world.writes(), before);
     let time = refused
@@ -90,7 +90,7 @@ fn a_replace_takes_the_copy_before_a_damaged_holder_only_with_the_printed_time()
         .split('`')
         .next()
         .unwrap();
-    world.run(&format!("{replace} --at {time}")).with(0);
+    world.run(&format!("{replace} --at {time}")).succeeds();
     assert_eq!(objects_in(&world, "b"), 10);
 }
 
@@ -108,7 +108,7 @@ fn the_merge_after_a_loss_warns_of_the_tenants_that_it_cannot_count() {
     night(&world, "");
     world.store().set_activity("Doc", "e", Frozen);
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
-    let merged = follow(&world, &remedy, 0, "--force").with(0);
+    let merged = follow(&world, &remedy, 0, "--force").succeeds();
     merged.assert_says("not counted: 1 inactive or offloaded tenant of `Doc`");
 }
 
@@ -137,7 +137,8 @@ fn site_after_partial_loss(sleeping: &[&str]) -> (World, String) {
 fn the_merge_after_a_loss_names_a_shrunken_tenant_also_through_another_address() {
     let (world, remedy) = site_after_partial_loss(&["z"]);
     let other = world.sandbox.url().replace("127.0.0.1", "localhost");
-    let merged = follow(&world, &remedy, 0, &format!("--force --url {other}")).with(3);
+    let merged =
+        follow(&world, &remedy, 0, &format!("--force --url {other}")).exits(Exit::Incomplete);
     merged.assert_says("fewer objects than their older archives: z");
 }
 
@@ -147,9 +148,9 @@ fn the_command_for_many_shrunken_tenants_repairs_them_all() {
     let names = Vec::from_iter((0..25).map(|it| format!("z{it}")));
     let names = Vec::from_iter(names.iter().map(String::as_str));
     let (world, remedy) = site_after_partial_loss(&names);
-    let merged = follow(&world, &remedy, 0, "--force").with(3);
+    let merged = follow(&world, &remedy, 0, "--force").exits(Exit::Incomplete);
     let advice = merged.stderr.split_once("add them with").unwrap().1;
-    follow(&world, advice, 0, "--force").with(0);
+    follow(&world, advice, 0, "--force").succeeds();
     assert!(names.iter().all(|it| objects_in(&world, it) == 10));
 }
 
@@ -162,11 +163,11 @@ fn a_replace_takes_the_archive_before_a_lost_one_only_if_the_user_chooses_it() {
     night(&world, "ab");
     std::fs::remove_dir_all(newest(&world, "Doc")).unwrap();
     let replace = "col restore --all --tenant b --replace --force";
-    let refused = world.run(replace).with(14);
+    let refused = world.run(replace).exits(Exit::Incompatible);
     assert_eq!(objects_in(&world, "b"), 11);
     let choice = refused.stderr.split_once("choose it with `").unwrap().1;
     let choice = choice.split_once('`').unwrap().0;
-    world.run(&format!("{replace} {choice}")).with(0);
+    world.run(&format!("{replace} {choice}")).succeeds();
     assert_eq!(objects_in(&world, "b"), 10);
 }
 
@@ -174,7 +175,7 @@ fn a_replace_takes_the_archive_before_a_lost_one_only_if_the_user_chooses_it() {
 #[ignore = "thorough"]
 fn a_prune_keeps_the_mark_for_the_first_backup_while_that_is_unfinished() {
     let world = site(&["a", "b"], "skip_inactive = true\nformat = 'jsonl'");
-    let archive = world.run("col backup Doc -o other").with(0).path();
+    let archive = world.run("col backup Doc -o other").succeeds().path();
     write(&world, "b", 1);
     world.store().set_activity("Doc", "b", Cold);
     let deactivation = ("PUT", "/v1/schema/Doc/tenants");
@@ -182,11 +183,11 @@ fn a_prune_keeps_the_mark_for_the_first_backup_while_that_is_unfinished() {
     world.run_killed(backup, 4, deactivation, Moment::After);
     let archive = archive.display();
     let replace = format!("col restore {archive} --tenant b --replace --force");
-    world.run(&replace).with(0);
+    world.run(&replace).succeeds();
     assert!(has_mark(&world));
     world.store().create(&sample_definition("Other")).unwrap();
-    world.run("col backup Other --keep-last 1").with(0);
-    world.run("backups prune --keep-last 1 --force").with(0);
+    world.run("col backup Other --keep-last 1").succeeds();
+    world.run("backups prune --keep-last 1 --force").succeeds();
     assert!(has_mark(&world));
 }
 
@@ -238,8 +239,8 @@ fn a_killed_merge_beside_a_stopped_backup_marks_its_tenant_however_it_ends() {
                 .unwrap();
         }
         match ending {
-            "cancel" => world.run(&format!("jobs cancel {job} --force")).with(0),
-            _ => world.run(MERGE).with(0),
+            "cancel" => world.run(&format!("jobs cancel {job} --force")).succeeds(),
+            _ => world.run(MERGE).succeeds(),
         };
         assert_eq!(objects_in(&world, "b"), 10);
         assert!(has_mark(&world), "{ending}");
@@ -250,7 +251,7 @@ fn a_killed_merge_beside_a_stopped_backup_marks_its_tenant_however_it_ends() {
 fn a_merge_beside_a_stopped_backup_leaves_a_mark_only_if_it_has_written() {
     for lost in [0, 1] {
         let world = site_with_stopped_backup(lost);
-        world.run(MERGE).with(0);
+        world.run(MERGE).succeeds();
         assert_eq!(has_mark(&world), lost > 0);
     }
 }

@@ -17,12 +17,12 @@ fn write(world: &World, at: usize, title: &str) {
 
 #[test]
 fn a_later_archive_replaces_what_an_earlier_one_has_restored() {
-    let world = World::with(2);
+    let world = World::with_objects(2);
     let [monday, tuesday] = ["monday", "tuesday"].map(|day| {
         (0..2).for_each(|at| write(&world, at, day));
         let archive = world
             .run(&format!("col backup Article -o {day}"))
-            .with(0)
+            .succeeds()
             .path();
         format!(
             "col restore {} --merge --force --on-conflict newer --verify",
@@ -32,10 +32,10 @@ fn a_later_archive_replaces_what_an_earlier_one_has_restored() {
     for object in world.store().dump("Article") {
         world.store().put("Article", "", object.id, None);
     }
-    world.run(&monday).with(0);
+    world.run(&monday).succeeds();
     write(&world, 1, "today");
     for restore in [&tuesday, &monday] {
-        world.run(restore).with(0);
+        world.run(restore).succeeds();
         for (at, title) in ["tuesday", "today"].into_iter().enumerate() {
             let found = world
                 .store()

@@ -1,6 +1,6 @@
 //! Retention keeps an older copy while it may be the last one, and `--replace` takes it only if the command chooses it.
 
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::points::{ALL, night, objects_in};
 use super::shop::{archives, counts, damage, new_machine, newest, plain, saved, tenanted};
@@ -16,15 +16,15 @@ fn the_last_copy_of_a_sleeping_tenant_outlasts_a_backup_of_an_empty_server() {
     let holder = newest(&world, "Doc");
     night(&world, "ab");
     let volume = world.store().snapshot();
-    world.run("col rm Doc --force").with(0);
-    world.run("col backup").with(10);
+    world.run("col rm Doc --force").succeeds();
+    world.run("col backup").exits(Exit::NotFound);
     world.store().restore(&volume);
     for _ in 0..2 {
         night(&world, "abc");
     }
     assert!(holder.exists());
     let new = new_machine(&world);
-    new.run(ALL).with(3);
+    new.run(ALL).exits(Exit::Incomplete);
     assert_eq!(objects_in(&new, "x"), 0);
     night(&world, "abx");
     assert!(!holder.exists());
@@ -53,7 +53,7 @@ fn ordinary_deletions_keep_no_archives() {
 fn grown() -> World {
     let world = saved(plain(&["A"]), "format = 'jsonl'");
     world.store().fill("A", 30, 4, 2);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world
 }
 
@@ -64,12 +64,15 @@ fn a_repeated_replace_takes_the_archive_before_a_damaged_one_only_if_it_is_chose
     damage(&world, "A");
     world
         .run(replace)
-        .with(13)
+        .exits(Exit::Difference)
         .assert_says("deletes all later changes");
     let choice = format!("--use-archive {}", archives(&world, "A")[0]);
-    world.run(replace).with(14).assert_says(&choice);
+    world
+        .run(replace)
+        .exits(Exit::Incompatible)
+        .assert_says(&choice);
     assert_eq!(counts(&world), "A=40");
-    world.run(&format!("{replace} {choice}")).with(0);
+    world.run(&format!("{replace} {choice}")).succeeds();
     assert_eq!(counts(&world), "A=10");
 }
 
@@ -82,7 +85,9 @@ fn no_form_of_replace_passes_over_a_lost_archive() {
             std::fs::remove_dir_all(newest(&world, "A")).unwrap();
         } else {
             damage(&world, "A");
-            world.run("col verify latest --from out").with(13);
+            world
+                .run("col verify latest --from out")
+                .exits(Exit::Difference);
         }
         for form in [
             "--latest A",
@@ -93,10 +98,10 @@ fn no_form_of_replace_passes_over_a_lost_archive() {
         ] {
             let ended = world.run(&format!("col restore {form} --from out --replace --force"));
             ended
-                .with(14)
+                .exits(Exit::Incompatible)
                 .assert_says("would be replaced with an older copy");
         }
-        world.run("col restore --latest A --name B").with(0);
+        world.run("col restore --latest A --name B").succeeds();
         assert_eq!(counts(&world), "A=40 B=10");
     }
 }
@@ -107,18 +112,18 @@ fn a_replace_misses_only_the_archives_of_its_own_server_in_a_shared_folder() {
     for (saved_by_other, is_own_lost) in [("B", true), ("A", true), ("A", false)] {
         let world = plain(&["A"]);
         let backup = "col backup A -o out --cluster-label own";
-        world.run(backup).with(0);
+        world.run(backup).succeeds();
         let other = new_machine(&world);
         other.store().fill(saved_by_other, 10, 4, 1);
         let other_backup = format!("col backup {saved_by_other} -o out --cluster-label other");
-        other.run(&other_backup).with(0);
+        other.run(&other_backup).succeeds();
         world.store().fill("A", 30, 4, 2);
         let lost = if is_own_lost {
             world.run(backup)
         } else {
             other.run(&other_backup)
         };
-        let lost = lost.with(0);
+        let lost = lost.succeeds();
         std::fs::remove_file(world.path().join(lost.stdout.trim())).unwrap();
         let (code, left) = if is_own_lost {
             (14, "A=40")
@@ -127,7 +132,7 @@ fn a_replace_misses_only_the_archives_of_its_own_server_in_a_shared_folder() {
         };
         world
             .run("col restore --from out --cluster-label own --latest A --replace --force")
-            .with(code);
+            .exits_with_code(code);
         assert_eq!(counts(&world), left);
     }
 }
@@ -136,21 +141,21 @@ fn a_replace_misses_only_the_archives_of_its_own_server_in_a_shared_folder() {
 #[ignore = "thorough"]
 fn a_replace_notices_a_missing_encrypted_archive_in_a_shared_folder() {
     let world = plain(&["A"]);
-    let key = world.run("key new k").with(0).stdout;
+    let key = world.run("key new k").succeeds().stdout;
     let backup = format!(
         "col backup A -o out --encrypt-to {} --cluster-label",
         key.trim()
     );
-    world.run(&format!("{backup} own")).with(0);
+    world.run(&format!("{backup} own")).succeeds();
     let other = new_machine(&world);
     other.store().fill("A", 10, 4, 1);
-    other.run(&format!("{backup} other")).with(0);
+    other.run(&format!("{backup} other")).succeeds();
     world.store().fill("A", 30, 4, 2);
-    let lost = world.run(&format!("{backup} own")).with(0);
+    let lost = world.run(&format!("{backup} own")).succeeds();
     let lost = world.path().join(lost.stdout.trim());
     std::fs::rename(lost, world.path().join("elsewhere")).unwrap();
     world
         .run("col restore --from out --cluster-label own --latest A --replace --force --decrypt-with k")
-        .with(14);
+        .exits(Exit::Incompatible);
     assert_eq!(counts(&world), "A=40");
 }

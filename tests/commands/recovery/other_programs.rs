@@ -1,6 +1,7 @@
 //! A destination may have the backups and the catalogue of another program.
 
 use serde_json::json;
+use support::program::Exit;
 
 use super::shop::{follow_hint, plain};
 
@@ -14,12 +15,12 @@ fn the_catalogue_of_another_program_stays_as_it_is() {
     for _ in 0..2 {
         world
             .run("col backup A -o out --verify --keep-last 1")
-            .with(0);
+            .succeeds();
     }
     assert!(
         world
             .run("backups ls --from out")
-            .with(0)
+            .succeeds()
             .stdout
             .contains("verified")
     );
@@ -43,20 +44,22 @@ fn the_backups_of_another_program_are_named_but_neither_chosen_nor_pruned() {
     let named = "Herb_1, Herb_2.json; restore one by its path";
     world
         .run("backups ls --from out")
-        .with(0)
+        .succeeds()
         .assert_says(named);
     world
         .run("backups check --from out --max-age 1d")
-        .with(10)
+        .exits(Exit::NotFound)
         .assert_says(named);
     world
         .run("backups prune --from out --keep-last 1 --force")
-        .with(0);
+        .succeeds();
     assert_eq!(world.archives("out").len(), 3);
     follow_hint(
         &world,
-        &world.run("col restore --latest Herb --from out").with(10),
+        &world
+            .run("col restore --latest Herb --from out")
+            .exits(Exit::NotFound),
     )
-    .with(0);
+    .succeeds();
     assert_eq!(world.store().count("Herb"), 1);
 }

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::Activity::{Cold, Hot};
 use serde_json::json;
 use support::budget;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use uuid::Uuid;
 
 use super::shop::{
@@ -35,7 +35,7 @@ pub(super) fn night(world: &World, active: &str) {
     while last.contains(&stamp) && jiff::Timestamp::now().as_second() == second {
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
-    world.run("col backup -q").with(0);
+    world.run("col backup -q").succeeds();
 }
 
 /// Adds an object to a tenant, which need not be active.
@@ -80,17 +80,17 @@ fn three_nights(keys: &str) -> World {
 fn one_job_restores_each_tenant_from_the_last_archive_that_has_read_it() {
     let world = three_nights("keep_last = 1");
     let new = new_machine(&world);
-    let planned = new.run(&format!("{ALL} --dry-run")).with(0).stdout;
+    let planned = new.run(&format!("{ALL} --dry-run")).succeeds().stdout;
     assert!(
         planned.contains("3 inactive tenants from 2 older archives"),
         "{planned}"
     );
-    let restored = new.run(ALL).with(0);
+    let restored = new.run(ALL).succeeds();
     restored.assert_says("restored 3 inactive tenants from 2 older archives, the oldest of");
     assert_eq!(contents(&new), contents(&world));
     assert_eq!(new.jobs().len(), 1);
-    new.run(ALL).with(0);
-    let status = world.run("status").with(0).stdout;
+    new.run(ALL).succeeds();
+    let status = world.run("status").succeeds().stdout;
     assert!(
         status.contains("takes 3 inactive tenants from older archives"),
         "{status}"
@@ -98,7 +98,7 @@ fn one_job_restores_each_tenant_from_the_last_archive_that_has_read_it() {
     let holder = &archives(&world, "Doc")[1];
     world
         .run(&format!("backups rm {holder} --force"))
-        .with(2)
+        .exits(Exit::Usage)
         .assert_says("left out some");
 }
 
@@ -119,14 +119,14 @@ fn every_way_to_select_an_archive_means_its_restore_point() {
     ] {
         let new = new_machine(&world);
         new.run(&format!("col restore {words} --from out --verify"))
-            .with(0);
+            .succeeds();
         assert_eq!(contents(&new), contents(&world), "{words}");
     }
     let new = new_machine(&world);
-    let drilled = new.run("backups drill --from out --json").with(0).json();
+    let drilled = new.run("backups drill --from out --json").succeeds().json();
     assert!(drilled.iter().any(|it| it["objects"] == 41), "{drilled:?}");
     new.run("col restore --latest Doc --from out --tenant b --tenant-for-all x --verify")
-        .with(0);
+        .succeeds();
     assert_eq!(
         (counts(&new), objects_in(&new, "x")),
         ("Doc=11".to_owned(), 11)
@@ -139,10 +139,10 @@ fn an_archive_that_is_named_by_its_path_is_restored_alone_and_its_tenants_are_aw
     let world = three_nights("keep_last = 1");
     let before = contents(&world);
     let path = newest(&world, "Doc");
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     let restored = world
         .run(&format!("col restore {}", path.display()))
-        .with(3);
+        .exits(Exit::Incomplete);
     assert_eq!(counts(&world), "Doc=10");
     // Neither the loss of the jobs nor the next backups make anybody forget the other tenants.
     std::fs::remove_dir_all(world.state_dir()).unwrap();
@@ -152,7 +152,7 @@ fn an_archive_that_is_named_by_its_path_is_restored_alone_and_its_tenants_are_aw
         status.contains("in other archives: b, c, d")
     };
     assert!(is_awaited(&world));
-    follow_after(&world, &restored, "to add them").with(0);
+    follow_after(&world, &restored, "to add them").succeeds();
     assert_eq!(contents(&world), before);
     assert!(!is_awaited(&world));
 }
@@ -173,7 +173,7 @@ fn the_deletion_of_many_inactive_tenants_is_a_loss_and_the_day_before_stays_whol
     );
     night(&world, "a");
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
-    follow(&world, &remedy, 0, "--force").with(0);
+    follow(&world, &remedy, 0, "--force").succeeds();
     assert_eq!(contents(&world), before);
 }
 
@@ -193,7 +193,7 @@ fn the_good_copy_of_a_tenant_stays_with_the_night_before_its_bad_import() {
         "col restore --latest Doc --use-archive {} --tenant b --replace --force",
         yesterday.display()
     );
-    world.run(&undo).with(0);
+    world.run(&undo).succeeds();
     assert_eq!(world.store().dump("Doc"), before);
 }
 
@@ -206,19 +206,23 @@ fn a_merge_uses_a_holder_for_an_existing_tenant_only_if_it_is_named() {
     write(&world, "a", 4);
     world.store().remove_tenant("Doc", "c");
     let replace = "col restore --latest Doc --replace --force --verify";
-    let left = world.run(replace).with(3);
+    let left = world.run(replace).exits(Exit::Incomplete);
     left.assert_says("may be newer than their older archives: b, d");
     let objects = || ["a", "b", "c"].map(|it| objects_in(&world, it));
     assert_eq!(objects(), [10, 12, 10]);
     for pattern in ["b*", "?"] {
-        world.run(&format!("{replace} --tenant {pattern}")).with(3);
+        world
+            .run(&format!("{replace} --tenant {pattern}"))
+            .exits(Exit::Incomplete);
         assert_eq!(objects(), [10, 12, 10]);
     }
-    world.run(&format!("{replace} --tenant a")).with(0);
-    follow_after(&world, &left, "name them").with(0);
+    world.run(&format!("{replace} --tenant a")).succeeds();
+    follow_after(&world, &left, "name them").succeeds();
     assert_eq!(objects(), [10, 11, 10]);
     assert_eq!(world.store().tenants("Doc")["b"], Cold);
-    let cleared = world.run("col clear Doc --with-inactive --force").with(0);
+    let cleared = world
+        .run("col clear Doc --with-inactive --force")
+        .succeeds();
     cleared.assert_says("a restore brings their objects back");
 }
 
@@ -230,22 +234,24 @@ fn a_holder_that_is_gone_gives_3_although_an_older_copy_is_left() {
     let remove = |name: &str| std::fs::remove_dir_all(world.at(&format!("out/{name}"))).unwrap();
     remove(&all[1]);
     let new = new_machine(&world);
-    new.run(ALL).with(3).assert_says(&format!(
+    new.run(ALL).exits(Exit::Incomplete).assert_says(&format!(
         "later changes, because `{}` is missing: b",
         all[1]
     ));
     assert_eq!(counts(&new), "Doc=40");
-    new.run(ALL).with(3);
-    world.run("status").with(13);
+    new.run(ALL).exits(Exit::Incomplete);
+    world.run("status").exits(Exit::Difference);
     remove(&all[0]);
     let new = new_machine(&world);
-    new.run(ALL).with(3).assert_says("is missing: c, d");
+    new.run(ALL)
+        .exits(Exit::Incomplete)
+        .assert_says("is missing: c, d");
     assert_eq!(counts(&new), "Doc=10");
-    new.run(ALL).with(3);
+    new.run(ALL).exits(Exit::Incomplete);
     let switch = "col restore --latest Doc --name Next --switch-alias Live --force";
     world
         .run(switch)
-        .with(14)
+        .exits(Exit::Incompatible)
         .assert_says("lacks inactive tenants");
     assert_eq!(world.store().collections(), ["Doc"]);
 }
@@ -265,13 +271,15 @@ fn a_damaged_holder_is_marked_and_the_next_older_one_takes_its_place() {
     );
     for _ in 0..2 {
         let new = new_machine(&world);
-        new.run(ALL).with(3).assert_says("is damaged: b");
+        new.run(ALL)
+            .exits(Exit::Incomplete)
+            .assert_says("is damaged: b");
         assert_eq!(objects_in(&new, "b"), 10);
-        world.run("backups prune --force").with(0);
+        world.run("backups prune --force").succeeds();
     }
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
-    follow(&world, &remedy, 0, "").with(0);
-    world.run("status").with(0);
+    follow(&world, &remedy, 0, "").succeeds();
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -279,23 +287,27 @@ fn a_damaged_holder_is_marked_and_the_next_older_one_takes_its_place() {
 fn a_drill_fails_if_the_newest_archive_is_damaged() {
     let world = three_nights("");
     damage(&world, "Doc");
-    new_machine(&world).run("backups drill --from out").with(13);
+    new_machine(&world)
+        .run("backups drill --from out")
+        .exits(Exit::Difference);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_holder_that_does_not_fit_or_has_another_key_leaves_only_its_tenants_out() {
     let world = site(&["a", "b", "c"], "");
-    let keys = ["old", "new"].map(|it| world.run(&format!("key new {it}")).with(0).stdout);
+    let keys = ["old", "new"].map(|it| world.run(&format!("key new {it}")).succeeds().stdout);
     let night_for = |key: &str, inactive: &str| {
         world.store().set_activity("Doc", inactive, Cold);
-        world.run(&format!("col backup --encrypt-to {key}")).with(0);
+        world
+            .run(&format!("col backup --encrypt-to {key}"))
+            .succeeds();
     };
     night_for(&keys[0], "c");
     night_for(&keys[1], "b");
     let new = new_machine(&world);
     let with_new = format!("{ALL} --decrypt-with {}", world.at("new"));
-    let restored = new.run(&with_new).with(3);
+    let restored = new.run(&with_new).exits(Exit::Incomplete);
     restored.assert_says("does not open it): b");
     restored.assert_says("in no archive and are not restored: c");
     let adding = restored.stderr.split_once("to add them").unwrap().1;
@@ -305,20 +317,20 @@ fn a_holder_that_does_not_fit_or_has_another_key_leaves_only_its_tenants_out() {
         0,
         &format!("--force --decrypt-with {}", world.at("old")),
     )
-    .with(0);
+    .succeeds();
     assert_eq!(counts(&new), "Doc=20");
 
     let world = site(&["a", "b"], "");
     night(&world, "ab");
     let mut schema = json!({"class": "Doc", "multiTenancyConfig": {"enabled": true}});
     schema["properties"] = json!([{"name": "title", "dataType": ["int"]}]);
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     world.store().create(&schema).unwrap();
     world.store().add_tenant("Doc", "b", Cold);
     night(&world, "");
     let restored = new_machine(&world)
         .run("col restore --latest Doc --from out")
-        .with(3);
+        .exits(Exit::Incomplete);
     restored.assert_says("does not fit the newest schema");
 }
 
@@ -333,7 +345,7 @@ fn a_new_tenant_does_not_get_the_objects_of_a_deleted_one() {
     (0..2).for_each(|_| night(&world, "ac"));
     let new = new_machine(&world);
     new.run(ALL)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_says("in no archive and are not restored: b");
     assert_eq!(counts(&new), "Doc=30");
 }
@@ -350,13 +362,13 @@ fn a_killed_restore_keeps_its_holders_and_protects_them() {
     // Now only the state directory knows of the job.
     std::fs::remove_dir_all(world.at("out/.readers")).unwrap();
     write(&world, "c", 5);
-    world.run("col backup Doc --activate-tenants").with(0);
-    world.run("col backup Doc").with(0);
-    let kept = || lines(&world, "backups ls", "backup", 0).len();
+    world.run("col backup Doc --activate-tenants").succeeds();
+    world.run("col backup Doc").succeeds();
+    let kept = || lines(&world, "backups ls", "backup", Exit::Done).len();
     assert_eq!(kept(), point + 2);
-    world.run(restore).with(0);
+    world.run(restore).succeeds();
     assert_eq!(world.store().dump("Copy"), before);
-    world.run("backups prune Doc --force").with(0);
+    world.run("backups prune Doc --force").succeeds();
     assert_eq!(kept(), 2);
 }
 
@@ -370,9 +382,9 @@ fn the_shares_of_a_partitioned_restore_cover_the_whole_point() {
         new.run(&format!(
             "col restore --latest Doc --from out --verify --partition {share}/3 {place}"
         ))
-        .with(0);
+        .succeeds();
     }
-    new.run(&format!("jobs finish {place}")).with(0);
+    new.run(&format!("jobs finish {place}")).succeeds();
     assert_eq!(contents(&new), contents(&world));
 }
 
@@ -388,10 +400,10 @@ fn a_deleted_tenant_that_was_restored_keeps_its_holder() {
     let undo = format!("--use-archive {} --tenant b", yesterday.display());
     world
         .run(&format!("col restore --latest Doc {undo} --merge --force"))
-        .with(0);
+        .succeeds();
     (0..3).for_each(|_| night(&world, "a"));
     let new = new_machine(&world);
-    new.run(ALL).with(0);
+    new.run(ALL).succeeds();
     assert_eq!(new.store().dump("Doc"), before);
 }
 
@@ -400,14 +412,14 @@ fn a_deleted_tenant_that_was_restored_keeps_its_holder() {
 fn the_tenants_of_a_restore_that_never_ends_are_awaited() {
     let world = three_nights("");
     let before = world.store().dump("Doc");
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     let slow = format!("{ALL} --batch-size 4 --workers 1");
     world.run_killed(&slow, 8, WRITES, Moment::After);
     std::fs::remove_dir_all(world.state_dir()).unwrap();
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
-    follow(&world, &remedy, 0, "--force").with(0);
+    follow(&world, &remedy, 0, "--force").succeeds();
     assert_eq!(world.store().dump("Doc"), before);
-    world.run("status").with(0);
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -419,10 +431,10 @@ fn an_empty_tenant_that_a_merge_has_left_alone_is_awaited() {
     world.store().add_tenant("Doc", "b", Hot);
     world
         .run("col restore --latest Doc --merge --force")
-        .with(3);
+        .exits(Exit::Incomplete);
     (0..2).for_each(|_| night(&world, "ab"));
     let remedy = problems(&world)[0]["remedy"].as_str().unwrap().to_owned();
-    follow(&world, &remedy, 0, "--force").with(0);
+    follow(&world, &remedy, 0, "--force").succeeds();
     assert_eq!(world.store().dump("Doc"), before);
 }
 
@@ -430,8 +442,8 @@ fn an_empty_tenant_that_a_merge_has_left_alone_is_awaited() {
 fn a_night_without_active_tenants_is_a_whole_restore_point() {
     let world = site(&["a", "b"], "keep_last = 1");
     ["ab", "", ""].iter().for_each(|it| night(&world, it));
-    world.run("status").with(0);
+    world.run("status").succeeds();
     let new = new_machine(&world);
-    new.run(ALL).with(0);
+    new.run(ALL).succeeds();
     assert_eq!(contents(&new), contents(&world));
 }

@@ -1,7 +1,7 @@
 //! `status` predicts the restore of everything, and its fixes do no harm.
 
 use elysiactl::sandbox::sample_id;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::shop::{
     NIGHT, column, contents, counts, fix, follow, new_machine, plain, problems, saved, shop,
@@ -11,7 +11,7 @@ use super::shop::{
 #[ignore = "thorough"]
 fn emptied_tenants_are_a_loss_also_beside_inactive_ones() {
     let world = saved(shop(), "activate_tenants = true");
-    world.run("status").with(0);
+    world.run("status").succeeds();
     for at in [0, 2, 4, 6] {
         world
             .store()
@@ -29,21 +29,21 @@ fn only_the_deletion_of_half_the_objects_is_a_problem() {
     let world = plain(&["A", "B"]);
     world.store().fill("Big", 200, 4, 1);
     let world = saved(world, "");
-    world.run("col rm A --force").with(0);
-    world.run("status").with(0);
-    world.run("col backup").with(0);
+    world.run("col rm A --force").succeeds();
+    world.run("status").succeeds();
+    world.run("col backup").succeeds();
     for is_backed_up in [false, true] {
-        world.run("col rm Big --force").with(0);
+        world.run("col rm Big --force").succeeds();
         if is_backed_up {
-            world.run("col backup").with(0);
+            world.run("col backup").succeeds();
         }
         fix(&world, "");
         assert_eq!(counts(&world), "B=10 Big=200");
     }
     fix(&world, "");
-    world.run("status").with(0);
+    world.run("status").succeeds();
     let new = new_machine(&world);
-    new.run("col restore --all --from out").with(0);
+    new.run("col restore --all --from out").succeeds();
     assert_eq!(counts(&new), "B=10 Big=200");
 }
 
@@ -51,11 +51,12 @@ fn only_the_deletion_of_half_the_objects_is_a_problem() {
 #[ignore = "thorough"]
 fn a_tenant_that_the_profile_has_always_skipped_is_a_note_and_its_restore_is_incomplete() {
     let world = saved(shop(), "skip_inactive = true");
-    let status = world.run("status").with(0).stdout;
+    let status = world.run("status").succeeds().stdout;
     assert!(status.contains("will exit with 3"), "{status}");
-    world.run("backups check").with(0);
+    world.run("backups check").succeeds();
     let new = new_machine(&world);
-    new.run("col restore --all --from out").with(3);
+    new.run("col restore --all --from out")
+        .exits(Exit::Incomplete);
     assert_eq!(counts(&new), "Customer=4 Note=10 Order=4");
 }
 
@@ -64,10 +65,10 @@ fn a_tenant_that_the_profile_has_always_skipped_is_a_note_and_its_restore_is_inc
 fn a_reference_to_an_unsaved_collection_is_a_problem() {
     let world = saved(shop(), "activate_tenants = true\ncollections = ['Order']");
     fix(&world, "");
-    world.run("status").with(0);
+    world.run("status").succeeds();
     new_machine(&world)
         .run("col restore --all --from out")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -77,10 +78,12 @@ fn a_profile_that_saves_an_abandoned_collection_is_a_problem() {
     let world = saved(world, "collections = ['V1']\nkeep_last = 1");
     world
         .run("col restore --latest V1 --name V2 --switch-alias Shop --force")
-        .with(0);
-    world.run("col backup").with(0);
+        .succeeds();
+    world.run("col backup").succeeds();
     assert!(column(&problems(&world), "message").contains("alias `Shop` leads to `V2`"));
-    saved(world, "collections = ['Shop']").run("status").with(0);
+    saved(world, "collections = ['Shop']")
+        .run("status")
+        .succeeds();
 }
 
 #[test]
@@ -88,7 +91,7 @@ fn a_profile_that_saves_an_abandoned_collection_is_a_problem() {
 fn after_a_killed_restore_the_only_problem_is_the_job() {
     let world = saved(plain(&["A", "B", "C"]), "");
     let before = contents(&world);
-    world.run("col rm A B C --force").with(0);
+    world.run("col rm A B C --force").succeeds();
     world.run_killed(
         "col restore --all --batch-size 2",
         1,
@@ -98,7 +101,7 @@ fn after_a_killed_restore_the_only_problem_is_the_job() {
     assert_eq!(column(&problems(&world), "topic"), "jobs");
     fix(&world, "");
     assert_eq!(contents(&world), before);
-    world.run("status").with(0);
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -107,13 +110,13 @@ fn no_fix_brings_back_the_import_that_a_replace_has_undone() {
     let world = saved(plain(&["Leaf"]), "");
     let good = world.archives("out").remove(0);
     world.store().fill("Leaf", 30, 4, 2);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world
         .run(&format!("col restore {good} --replace --force"))
-        .with(0);
+        .succeeds();
     fix(&world, "");
     fix(&world, "");
-    world.run("status").with(0);
+    world.run("status").succeeds();
     assert_eq!(counts(&world), "Leaf=10");
 }
 
@@ -124,13 +127,13 @@ fn on_an_empty_server_the_fix_restores_the_last_state() {
     world.store().add_alias("Shop", "V1");
     let world = saved(world, "");
     world.store().add_alias("Shop", "V2");
-    world.run("col rm V1 --force").with(0);
-    world.run(NIGHT).with(0);
+    world.run("col rm V1 --force").succeeds();
+    world.run(NIGHT).succeeds();
     let before = contents(&world);
-    world.run("col rm Other V2 --force").with(0);
+    world.run("col rm Other V2 --force").succeeds();
     fix(&world, "");
     assert_eq!(contents(&world), before);
-    world.run("status").with(0);
+    world.run("status").succeeds();
 }
 
 /// Runs every printed command of every problem, in order.
@@ -143,7 +146,7 @@ fn follow_all(world: &World) {
             } else {
                 ""
             };
-            follow(world, remedy, number, flags).with(0);
+            follow(world, remedy, number, flags).succeeds();
         }
     }
 }
@@ -153,17 +156,17 @@ fn follow_all(world: &World) {
 fn the_fixes_of_several_losses_end_with_a_backup_of_everything() {
     for is_backed_up in [false, true] {
         let world = saved(plain(&["A", "B", "C"]), "");
-        world.run("col clear A B --method by-id --force").with(0);
+        world.run("col clear A B --method by-id --force").succeeds();
         world.store().fill("A", 1, 4, 2);
         if is_backed_up {
-            world.run("col backup").with(0);
+            world.run("col backup").succeeds();
         } else {
-            world.run("col rm C --force").with(0);
+            world.run("col rm C --force").succeeds();
         }
         follow_all(&world);
-        world.run("status").with(0);
+        world.run("status").succeeds();
         let new = new_machine(&world);
-        new.run("col restore --all --from out").with(0);
+        new.run("col restore --all --from out").succeeds();
         assert_eq!(counts(&new), "A=11 B=10 C=10");
     }
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::Activity::Cold;
 use serde_json::Value;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::shop::{archives, counts, follow, new_machine, plain, saved, shop, tenanted};
 
@@ -18,14 +18,14 @@ fn a_merge_after_a_lost_job_is_incomplete_while_references_are_missing() {
     std::fs::remove_dir_all(new.state_dir()).unwrap();
     let merge =
         "col restore --latest Order --from out --merge --on-conflict newer --verify --force";
-    let merged = new.run(merge).with(3);
+    let merged = new.run(merge).exits(Exit::Incomplete);
     let hint = merged
         .stderr
         .split_once("or an application may have")
         .unwrap()
         .1;
     for number in 0..2 {
-        follow(&new, hint, number, "--force").with(0);
+        follow(&new, hint, number, "--force").succeeds();
     }
     assert_eq!(new.store().dump("Order"), world.store().dump("Order"));
 }
@@ -43,9 +43,12 @@ fn a_new_job_starts_if_the_target_of_the_killed_one_is_gone() {
         let command = format!("{command} --resume --batch-size 2 --workers 1");
         world.run_killed(&command, 3, WRITES, Moment::After);
         world.store().fill("A", 3, 4, 2);
-        world.run("col backup A").with(0);
-        world.run("col rm Copy --force").with(0);
-        world.run(&command).with(0).assert_says("a new job starts");
+        world.run("col backup A").succeeds();
+        world.run("col rm Copy --force").succeeds();
+        world
+            .run(&command)
+            .succeeds()
+            .assert_says("a new job starts");
         let expected = if sees_new_objects { 13 } else { 10 };
         assert_eq!(world.store().count("Copy"), expected, "{command}");
         assert_eq!(world.unfinished(), None);
@@ -58,8 +61,8 @@ fn a_job_is_refused_while_one_of_its_targets_is_left() {
     let world = saved(plain(&["A", "B"]), "");
     let restore = "col restore --latest A B --name-suffix 2 --resume --batch-size 2 --workers 1";
     world.run_killed(restore, 3, WRITES, Moment::After);
-    world.run("col rm A2 --force").with(0);
-    world.run(restore).with(8);
+    world.run("col rm A2 --force").succeeds();
+    world.run(restore).exits(Exit::Mismatch);
     assert!(world.unfinished().is_some());
 }
 
@@ -80,7 +83,7 @@ fn a_replace_that_has_rested_for_weeks_is_continued_only_by_its_id() {
     let world = saved(plain(&["A"]), "");
     let replace = "col restore --latest A --replace --force";
     world.store().fill("A", 2, 4, 2);
-    world.run("col backup -o later").with(0);
+    world.run("col backup -o later").succeeds();
     world.store().fill("A", 3, 4, 3);
     world.run_killed(replace, 1, ("DELETE", "/v1/batch/objects"), Moment::Before);
     let newer = world.archives("later").remove(0);
@@ -91,10 +94,12 @@ fn a_replace_that_has_rested_for_weeks_is_continued_only_by_its_id() {
     )
     .unwrap();
     let_the_job_rest(&world, 20);
-    let refused = world.run(&format!("{replace} --resume")).with(8);
+    let refused = world
+        .run(&format!("{replace} --resume"))
+        .exits(Exit::Mismatch);
     refused.assert_says("elysiactl jobs resume");
     assert_eq!(counts(&world), "A=15");
-    world.run(&format!("{replace} --restart")).with(0);
+    world.run(&format!("{replace} --restart")).succeeds();
     assert_eq!(
         (counts(&world), world.unfinished()),
         ("A=12".to_owned(), None)
@@ -103,14 +108,14 @@ fn a_replace_that_has_rested_for_weeks_is_continued_only_by_its_id() {
 
 #[test]
 fn an_hourly_backup_saves_the_healthy_collections_while_another_is_refused() {
-    for (names, code) in [("A Gone", 10), ("A Doc", 6)] {
+    for (names, code) in [("A Gone", Exit::NotFound), ("A Doc", Exit::SourceRefused)] {
         let world = tenanted(&["a"]);
         world.store().set_activity("Doc", "a", Cold);
         world.store().fill("A", 3, 4, 1);
         for _ in 0..2 {
             world
                 .run(&format!("col backup {names} -o out --resume"))
-                .with(code);
+                .exits(code);
             world.pass_hours(1);
         }
         assert_eq!(archives(&world, "A").len(), 2, "{names}");

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Settings, sample_id};
 use jiff::Timestamp;
 use serde_json::json;
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 use crate::recovery::deleted::{catalogue, delete_product, write_product};
 use crate::recovery::shop::{contents, flip, follow_hint_with, shop};
@@ -71,7 +71,7 @@ impl Site {
         let backup = format!(
             "col backup --all -o s3://{BUCKET}/weaviate --activate-tenants --with-access --resume --verify --keep-last 7"
         );
-        self.run(&self.server, &backup).with(0)
+        self.run(&self.server, &backup).succeeds()
     }
 
     fn run(&self, machine: &World, line: &str) -> Ended {
@@ -98,7 +98,7 @@ impl Site {
         let grpc = new.sandbox.grpc_url();
         let diff =
             format!("col diff Note Note --with-access --target-url {url} --target-grpc-url {grpc}");
-        self.server.run(&diff).with(0);
+        self.server.run(&diff).succeeds();
     }
 }
 
@@ -107,7 +107,7 @@ impl Site {
 fn the_server_and_the_state_folder_are_gone() {
     let site = Site::after_a_night();
     let (new, ended) = site.restore("are gone");
-    ended.with(0);
+    ended.succeeds();
     site.assert_is_back_on(&new);
 }
 
@@ -123,7 +123,9 @@ fn one_collection_was_emptied_last_tuesday() {
     }
     server.store().fill("Note", 1, 4, 2);
     let expected = contents(server);
-    server.run("col clear Note --force --method by-id").with(0);
+    server
+        .run("col clear Note --force --method by-id")
+        .succeeds();
     server.store().fill("Note", 1, 4, 2);
     site.night().assert_says("`Note` has shrunk");
     let adapted = |line: &String| {
@@ -134,8 +136,8 @@ fn one_collection_was_emptied_last_tuesday() {
     let [list, restore] = &commands[..] else {
         panic!("{commands:?}");
     };
-    assert_eq!(site.run(server, list).with(0).stdout.lines().count(), 3);
-    site.run(server, &format!("{restore} --force")).with(0);
+    assert_eq!(site.run(server, list).succeeds().stdout.lines().count(), 3);
+    site.run(server, &format!("{restore} --force")).succeeds();
     assert_eq!(contents(server), expected);
 }
 
@@ -155,7 +157,7 @@ fn one_collection_was_deleted_and_is_gone() {
     let expected = contents(&world);
     delete_product(&world);
     let [restore, ..] = commands_for_product();
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert_eq!(contents(&world), expected);
 }
 
@@ -179,7 +181,7 @@ fn one_collection_was_deleted_and_created_again() {
 
         std::fs::write(world.at("default-vector.json"), patch).unwrap();
         for line in [&clear, &restore, &merge] {
-            world.run(&format!("{line} --force")).with(0);
+            world.run(&format!("{line} --force")).succeeds();
         }
 
         assert_eq!(store.definition("Product"), schema);
@@ -190,8 +192,8 @@ fn one_collection_was_deleted_and_created_again() {
         }
         assert_eq!(store.dump("Review"), reviews);
         assert_eq!(store.aliases()["Live"], "Product");
-        world.run("col backup").with(0);
-        world.run("status").with(0);
+        world.run("col backup").succeeds();
+        world.run("status").succeeds();
     }
 }
 
@@ -207,7 +209,12 @@ fn the_newest_archive_is_damaged() {
             .file(site.bucket.keys().iter().rfind(is_part).unwrap()),
     );
     let (new, failed) = site.restore("is damaged");
-    follow_hint_with(&new, &failed.with(13), &site.bucket.environment()).with(0);
+    follow_hint_with(
+        &new,
+        &failed.exits(Exit::Difference),
+        &site.bucket.environment(),
+    )
+    .succeeds();
     site.assert_is_back_on(&new);
 }
 
@@ -226,6 +233,6 @@ fn the_bucket_was_wiped_and_undeleted() {
         }
     }
     let (new, ended) = site.restore("undeleted");
-    ended.with(0);
+    ended.succeeds();
     site.assert_is_back_on(&new);
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::recovery::shop::{
     NIGHT, archives, contents, counts, damage, follow, lines, new_machine, newest, plain, shop,
@@ -48,16 +48,16 @@ fn tenants_that_vanished_on_different_days_return_with_their_references() {
     }
     for tenant in ["early", "late"] {
         add_customer(&world, tenant);
-        world.run(NIGHT).with(0);
+        world.run(NIGHT).succeeds();
         world.store().remove_tenant("Doc", tenant);
         world.store().remove_tenant("User", tenant);
     }
-    let findings = lines(&world, STATUS, "finding", 0);
+    let findings = lines(&world, STATUS, "finding", Exit::Done);
     let note = findings.iter().find(|it| it["topic"] == "tenants").unwrap();
     let remedy = note["remedy"].as_str().unwrap();
     assert_eq!(remedy.matches("`elysiactl ").count(), 2, "{remedy}");
     for number in 0..2 {
-        follow(&world, remedy, number, "--force").with(0);
+        follow(&world, remedy, number, "--force").succeeds();
     }
     assert_eq!(counts(&world), "Doc=6 User=6");
     for tenant in ["early", "late"] {
@@ -69,20 +69,23 @@ fn tenants_that_vanished_on_different_days_return_with_their_references() {
 /// `Note` has three archives, of which the second is empty. `Tag` has lost nothing.
 fn emptied_and_filled_again() -> World {
     let world = plain(&["Note", "Tag"]);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     for object in world.store().dump("Note") {
         world.store().put("Note", "", object.id, None);
     }
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     world.store().fill("Note", 10, 4, 1);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     world
 }
 
 #[test]
 #[ignore = "thorough"]
 fn the_summary_of_a_destination_names_what_a_recovery_leaves_out() {
-    let shown = emptied_and_filled_again().run(STATUS).with(13).stdout;
+    let shown = emptied_and_filled_again()
+        .run(STATUS)
+        .exits(Exit::Difference)
+        .stdout;
     let summary = shown
         .lines()
         .find(|it| it.contains("can restore Tag"))
@@ -101,7 +104,7 @@ fn an_archive_that_has_its_size_again_is_not_advised_against() {
     let old = emptied_and_filled_again();
     let ended = new_machine(&old)
         .run("col restore --latest --from out")
-        .with(0);
+        .succeeds();
     ended.assert_has("has its size again in the chosen archive: 10 objects");
     assert!(!ended.has("--use-archive"), "{ended:#?}");
 }
@@ -110,13 +113,15 @@ fn an_archive_that_has_its_size_again_is_not_advised_against() {
 fn a_recovery_offers_the_newest_archive_first_if_it_has_its_size_again() {
     let old = emptied_and_filled_again();
     old.store().fill("Note", 1, 4, 2);
-    old.run(NIGHT).with(0);
+    old.run(NIGHT).succeeds();
     let new = new_machine(&old);
-    let ended = new.run("col restore --all --from out --resume").with(15);
+    let ended = new
+        .run("col restore --all --from out --resume")
+        .exits(Exit::Declined);
     ended.assert_has("`Note` has its size again");
     let (_, hint) = ended.stderr.split_once("hint: ").unwrap();
     assert!(hint.contains(&archives(&old, "Note")[0]), "{hint}");
-    follow(&new, hint, 0, "").with(0);
+    follow(&new, hint, 0, "").succeeds();
     assert_eq!(counts(&new), "Note=11 Tag=10");
 }
 
@@ -132,7 +137,9 @@ fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
             std::fs::write(path.join("manifest.json"), "{").unwrap();
         }
         let new = new_machine(&old);
-        let failed = new.run(&format!("col restore {}", path.display())).with(13);
+        let failed = new
+            .run(&format!("col restore {}", path.display()))
+            .exits(Exit::Difference);
         failed.assert_has("holds only 0 objects, and the damaged one held 10");
         let (_, hint) = failed.stderr.rsplit_once("hint: ").unwrap();
         assert!(hint.contains("`elysiactl backups ls"), "{hint}");
@@ -145,22 +152,23 @@ fn the_hint_for_damage_says_that_the_older_archive_is_much_smaller() {
 #[test]
 fn a_job_with_a_damaged_archive_takes_an_id_from_the_list_of_archives() {
     let old = emptied_and_filled_again();
-    let listed = lines(&old, "backups ls --from out", "backup", 0);
+    let listed = lines(&old, "backups ls --from out", "backup", Exit::Done);
     let oldest = listed
         .iter()
         .find(|it| it["file"] == archives(&old, "Note")[0]);
     let id = oldest.unwrap()["id"].as_str().unwrap();
     damage(&old, "Note");
     let new = new_machine(&old);
-    new.run("col restore --latest Note --from out").with(13);
-    let jobs = lines(&new, "jobs ls", "job", 0);
+    new.run("col restore --latest Note --from out")
+        .exits(Exit::Difference);
+    let jobs = lines(&new, "jobs ls", "job", Exit::Done);
     let job = jobs[0]["job"].as_str().unwrap();
     let resume = |archive: &str| new.run(&format!("jobs resume {job} --use-archive {archive}"));
-    resume("0123abcd").with(10);
+    resume("0123abcd").exits(Exit::NotFound);
     resume("gone.json")
-        .with(10)
+        .exits(Exit::NotFound)
         .assert_has("there is no archive `gone.json`");
-    resume(id).with(0);
+    resume(id).succeeds();
     assert_eq!(counts(&new), "Note=10");
 }
 
@@ -171,11 +179,11 @@ fn a_stopped_job_whose_archives_are_gone_is_named_with_its_way_out() {
         "col restore --latest Note --name Copy --from out --resume",
     ] {
         let world = plain(&["Note", "Tag"]);
-        world.run(NIGHT).with(0);
+        world.run(NIGHT).succeeds();
         world.run_killed(words, 1, ("POST", "/v1/batch/objects"), Moment::Before);
         std::fs::remove_dir_all(newest(&world, "Note")).unwrap();
         let job = world.unfinished().unwrap();
-        let ended = world.run(words).with(10);
+        let ended = world.run(words).exits(Exit::NotFound);
         ended.assert_has(&format!("jobs cancel {job}"));
     }
 }
@@ -183,24 +191,26 @@ fn a_stopped_job_whose_archives_are_gone_is_named_with_its_way_out() {
 #[test]
 fn the_archive_before_a_damaged_one_is_not_called_newer() {
     let old = plain(&["Note", "Tag"]);
-    old.run(NIGHT).with(0);
-    old.run(NIGHT).with(0);
+    old.run(NIGHT).succeeds();
+    old.run(NIGHT).succeeds();
     damage(&old, "Tag");
     let new = new_machine(&old);
-    new.run(ALL).with(13);
-    let ended = new.run(ALL).with(0);
+    new.run(ALL).exits(Exit::Difference);
+    let ended = new.run(ALL).succeeds();
     assert!(!ended.has("is not used"), "{ended:#?}");
 }
 
 #[test]
 fn collections_with_objects_are_refused_in_one_message() {
     let world = plain(&["A", "B", "C"]);
-    world.run(NIGHT).with(0);
-    let refused = world.run(&format!("{ALL} --dry-run")).with(7);
+    world.run(NIGHT).succeeds();
+    let refused = world
+        .run(&format!("{ALL} --dry-run"))
+        .exits(Exit::TargetRefused);
     refused.assert_has("error: collections `A`, `B`, `C` already exist and hold objects\n");
     assert_eq!(refused.stderr.matches("--merge").count(), 1, "{refused:#?}");
     assert!(!refused.has("warning:"), "{refused:#?}");
-    let summary = lines(&world, ALL, "summary", 7).remove(0);
+    let summary = lines(&world, ALL, "summary", Exit::TargetRefused).remove(0);
     let results = summary["collections"].as_array().unwrap();
     assert_eq!(results.len(), 3, "{summary}");
     assert!(results.iter().all(|it| it["exit_code"] == 7), "{summary}");
@@ -210,19 +220,19 @@ fn collections_with_objects_are_refused_in_one_message() {
 #[ignore = "thorough"]
 fn each_choice_for_collections_with_objects_works() {
     let old = plain(&["A", "B", "C"]);
-    old.run(NIGHT).with(0);
+    old.run(NIGHT).succeeds();
     for (choice, expected, code) in [
-        (0, "A=11 B=11 C=10", 0),
-        (1, "A=10 B=10 C=10", 0),
-        (2, "A=1 B=1 C=10", 7),
+        (0, "A=11 B=11 C=10", Exit::Done),
+        (1, "A=10 B=10 C=10", Exit::Done),
+        (2, "A=1 B=1 C=10", Exit::TargetRefused),
     ] {
         let new = new_machine(&old);
         new.store().fill("A", 1, 4, 2);
         new.store().fill("B", 1, 4, 2);
-        let refused = new.run(ALL).with(7);
-        follow(&new, &refused.stderr, choice, "--force").with(0);
+        let refused = new.run(ALL).exits(Exit::TargetRefused);
+        follow(&new, &refused.stderr, choice, "--force").succeeds();
         assert_eq!(counts(&new), expected);
-        new.run(ALL).with(code);
+        new.run(ALL).exits(code);
     }
 }
 
@@ -230,14 +240,16 @@ fn each_choice_for_collections_with_objects_works() {
 #[ignore = "thorough"]
 fn one_merge_settles_collections_with_references_and_inactive_tenants() {
     let world = shop();
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let before = contents(&world);
-    let of_tenant = world.run(&format!("{ALL} --tenant east")).with(7);
+    let of_tenant = world
+        .run(&format!("{ALL} --tenant east"))
+        .exits(Exit::TargetRefused);
     assert!(!of_tenant.has("--replace"), "{of_tenant:#?}");
-    let refused = world.run(ALL).with(7);
+    let refused = world.run(ALL).exits(Exit::TargetRefused);
     refused.assert_has("already exist and hold objects or inactive tenants");
-    follow(&world, &refused.stderr, 0, "--force").with(0);
-    world.run(ALL).with(0);
+    follow(&world, &refused.stderr, 0, "--force").succeeds();
+    world.run(ALL).succeeds();
     assert_eq!(contents(&world), before);
 }
 
@@ -245,25 +257,28 @@ fn one_merge_settles_collections_with_references_and_inactive_tenants() {
 fn a_restore_names_an_alias_only_if_it_creates_it() {
     let old = plain(&["Note"]);
     old.store().add_alias("Notes", "Note");
-    old.run(NIGHT).with(0);
+    old.run(NIGHT).succeeds();
     let new = new_machine(&old);
     new.run(ALL)
-        .with(0)
+        .succeeds()
         .assert_has("note: created alias `Notes` for `Note`");
     let merged = new
         .run("col restore --all --from out --merge --force")
-        .with(0);
+        .succeeds();
     assert!(!merged.has("created alias"), "{merged:#?}");
 }
 
 #[test]
 fn status_prints_a_fix_once_and_json_has_it_for_each_problem() {
     let world = plain(&["Missing", "Unverified"]);
-    world.run("col backup Unverified -o out").with(0);
-    let shown = world.run(STATUS).with(13).stdout;
+    world.run("col backup Unverified -o out").succeeds();
+    let shown = world.run(STATUS).exits(Exit::Difference).stdout;
     assert_eq!(shown.matches("col backup").count(), 1, "{shown}");
     assert!(shown.contains("fix: the same as above\n"), "{shown}");
-    let data = world.run(&format!("{STATUS} --json")).with(13).stdout;
+    let data = world
+        .run(&format!("{STATUS} --json"))
+        .exits(Exit::Difference)
+        .stdout;
     assert_eq!(data.matches("col backup").count(), 2, "{data}");
 }
 
@@ -272,10 +287,10 @@ fn one_note_names_all_collections_without_tenants() {
     let world = tenanted(&["north"]);
     world.store().fill("A", 1, 4, 1);
     world.store().fill("B", 1, 4, 1);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let ended = world
         .run("col restore --all --from out --tenant north --merge --force")
-        .with(0);
+        .succeeds();
     ended.assert_has("note: `A`, `B` have no tenants, and stay as they are\n");
     assert_eq!(ended.stderr.matches("no tenants").count(), 1, "{ended:#?}");
 }
@@ -283,16 +298,16 @@ fn one_note_names_all_collections_without_tenants() {
 #[test]
 fn a_second_recovery_with_resume_is_told_that_the_merge_has_finished() {
     let world = tenanted(&["north", "south"]);
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let merge = "col restore --all --from out --tenant north --merge --on-conflict skip --force";
-    world.run(&format!("{merge} --resume")).with(0);
+    world.run(&format!("{merge} --resume")).succeeds();
     world.store().remove_tenant("Doc", "north");
     world
         .run(&format!("{merge} --resume"))
-        .with(8)
+        .exits(Exit::Mismatch)
         .assert_has("error: this merge has already finished")
         .assert_has("hint: to merge again, leave out --resume");
-    world.run(merge).with(0);
+    world.run(merge).succeeds();
     assert_eq!(counts(&world), "Doc=20");
 }
 
@@ -308,7 +323,9 @@ fn an_alias_names_a_referenced_collection_for_a_backup() {
         ("Docs,Tag", true),
         ("Docs", true),
     ] {
-        let ended = world.run(&format!("col backup {names} --dry-run")).with(0);
+        let ended = world
+            .run(&format!("col backup {names} --dry-run"))
+            .succeeds();
         assert_eq!(ended.has("does not name"), is_forgotten, "{ended:#?}");
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use elysiactl::sandbox::{Activity, Settings, sample_definition, sample_id};
 use serde_json::{Value, json};
 use support::program::schema::{check_line, schema};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 pub const NIGHT: &str = "col backup --all -o out --format jsonl --activate-tenants --verify";
 
@@ -31,7 +31,7 @@ pub fn shop() -> World {
         let objects: Vec<Value> = (0..8).map(object).collect();
         let document = json!({"schema": definition, "objects": objects});
         std::fs::write(world.path().join("made.json"), document.to_string()).unwrap();
-        world.run("col restore ./made.json").with(0);
+        world.run("col restore ./made.json").succeeds();
     }
     for name in ["Customer", "Order"] {
         world.store().set_activity(name, "west", Activity::Cold);
@@ -107,8 +107,8 @@ pub fn damage(world: &World, name: &str) {
 
 /// The lines of this type that a command prints with `--json`.
 #[track_caller]
-pub fn lines(world: &World, words: &str, kind: &str, code: i32) -> Vec<Value> {
-    let mut lines = world.run(&format!("{words} --json")).with(code).json();
+pub fn lines(world: &World, words: &str, kind: &str, code: Exit) -> Vec<Value> {
+    let mut lines = world.run(&format!("{words} --json")).exits(code).json();
     let schema = schema();
     lines.iter().for_each(|line| check_line(&schema, line));
     lines.retain(|line| line["type"] == kind);
@@ -117,7 +117,12 @@ pub fn lines(world: &World, words: &str, kind: &str, code: i32) -> Vec<Value> {
 
 #[track_caller]
 pub fn listed_runs(world: &World) -> Vec<Value> {
-    lines(world, "backups ls --runs --from out", "backup_run", 0)
+    lines(
+        world,
+        "backups ls --runs --from out",
+        "backup_run",
+        Exit::Done,
+    )
 }
 
 /// The values of one member, separated by spaces.
@@ -173,7 +178,7 @@ pub fn write_profiles(world: &World, profiles: &[(&str, &World, &str)]) {
 
 #[track_caller]
 pub fn problems(world: &World) -> Vec<Value> {
-    let mut all = lines(world, "status", "finding", 13);
+    let mut all = lines(world, "status", "finding", Exit::Difference);
     all.retain(|it| it["is_problem"] == true);
     all
 }
@@ -187,13 +192,13 @@ pub fn fix(world: &World, flags: &str) {
         0,
         flags,
     )
-    .with(0);
+    .succeeds();
 }
 
 /// Writes a profile with these keys, and backs the server up.
 pub fn saved(world: World, keys: &str) -> World {
     write_profiles(&world, &[("default", &world, keys)]);
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     world
 }
 
@@ -213,10 +218,10 @@ pub fn tenanted(tenants: &[&str]) -> World {
 /// Requires that `status` has no problem, and runs its only command for a disaster on a new machine.
 #[track_caller]
 pub fn recover_by_status(world: &World) -> World {
-    let printed = world.run("status").with(0).stdout;
+    let printed = world.run("status").succeeds().stdout;
     let new = new_machine(world);
     write_profiles(&new, &[("default", &new, "")]);
     assert_eq!(printed.matches("`elysiactl ").count(), 1, "{printed}");
-    follow(&new, &printed, 0, "").with(0);
+    follow(&new, &printed, 0, "").succeeds();
     new
 }

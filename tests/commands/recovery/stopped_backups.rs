@@ -5,7 +5,7 @@ use std::fs;
 use elysiactl::sandbox::sample_definition;
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Ended, Pty, Running, World, start};
+use support::program::{Ended, Exit, Pty, Running, World, start};
 
 use super::points::{ALL, write};
 use super::shop::{
@@ -27,7 +27,7 @@ fn stop(world: &World, backup: &str, name: &str) -> String {
     running.signal(Signal::INT);
     running.says("stopping");
     world.sandbox.faults().clear();
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     world.unfinished().unwrap()
 }
 
@@ -46,7 +46,7 @@ fn assert_recovers(world: &World) {
     let new = new_machine(world);
     let names = world.store().collections().join(" ");
     new.run(&format!("col restore --from out --latest {names}"))
-        .with(0);
+        .succeeds();
     assert_eq!(contents(&new), contents(world));
 }
 
@@ -54,8 +54,8 @@ fn assert_recovers(world: &World) {
 fn a_new_backup_follows_one_that_was_stopped_before_a_restore() {
     let world = spoilt();
     stop(&world, "col backup A", "A");
-    world.run(GO_BACK).with(0);
-    world.run("col backup A").with(0);
+    world.run(GO_BACK).succeeds();
+    world.run("col backup A").succeeds();
     assert_recovers(&world);
 }
 
@@ -64,9 +64,9 @@ fn a_new_backup_follows_one_that_was_stopped_before_a_restore() {
 fn a_new_backup_follows_one_that_ran_during_a_restore() {
     let world = spoilt();
     let running = held(&world, "col backup A", "A");
-    world.run(GO_BACK).with(0);
+    world.run(GO_BACK).succeeds();
     world.sandbox.faults().clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     assert_recovers(&world);
 }
 
@@ -93,9 +93,9 @@ fn an_import_during_a_backup_needs_no_second_one_and_lets_it_prune() {
         fs::write(world.at("feed.jsonl"), line.to_string()).unwrap();
         let running = held(&world, &format!("col backup {name}"), name);
         let import = format!("col restore feed.jsonl --name {name} --merge --force {flags}");
-        world.run(&import).with(0);
+        world.run(&import).succeeds();
         world.sandbox.faults().clear();
-        let ended = running.wait().with(0);
+        let ended = running.wait().succeeds();
         let after = archives(&world, name);
         assert_eq!(world.store().count(name), count + 1);
         assert!(!ended.stderr.contains("before a restore"), "{ended:#?}");
@@ -114,8 +114,8 @@ fn a_backup_of_the_python_program_is_no_import() {
     });
     fs::write(world.at("old.json"), backup.to_string()).unwrap();
     stop(&world, "col backup A", "A");
-    world.run("col restore old.json --merge --force").with(0);
-    let ended = world.run("col backup A").with(0);
+    world.run("col restore old.json --merge --force").succeeds();
+    let ended = world.run("col backup A").succeeds();
     ended.assert_says("began before a restore into `A`");
 }
 
@@ -124,7 +124,7 @@ fn a_backup_of_the_python_program_is_no_import() {
 fn the_library_also_saves_a_restored_collection_again() {
     let world = spoilt();
     let job = elysiactl::job::JobId::parse(&stop(&world, "col backup A", "A")).unwrap();
-    world.run(GO_BACK).with(0);
+    world.run(GO_BACK).succeeds();
     let session = support::session(&world.state_dir());
     let server = world.sandbox.connection();
     let resume = elysiactl::commands::resume_job(&session, &job, &server);
@@ -149,13 +149,13 @@ fn a_restored_collection_is_saved_again_however_its_backup_is_resumed() {
         let job = stop(&world, backup, stopped);
         world
             .run(&format!("{GO_BACK} --use-archive {good}"))
-            .with(0);
+            .succeeds();
         if resume.ends_with("--resume") {
             // With the settings for backups, this would be the whole command.
             let profile = format!("[profile.default]\nurl = '{}'", world.sandbox.url());
             fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
         }
-        let ended = world.run(&resume.replace("ID", &job)).with(0);
+        let ended = world.run(&resume.replace("ID", &job)).succeeds();
         ended.assert_says("began before a restore into `A`");
         assert_recovers(&world);
     }
@@ -164,10 +164,10 @@ fn a_restored_collection_is_saved_again_however_its_backup_is_resumed() {
 #[test]
 #[ignore = "thorough"]
 fn no_new_backup_follows_an_old_job_that_is_resumed_by_its_id() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let job = stop(&world, "col backup Article -o out", "Article");
     world.pass_hours(13);
-    world.run(&format!("jobs resume {job}")).with(0);
+    world.run(&format!("jobs resume {job}")).succeeds();
     assert_eq!(world.archives("out").len(), 1);
 }
 
@@ -179,8 +179,8 @@ fn the_mark_of_a_restore_from_another_machine_makes_a_new_backup_follow() {
     stop(&world, "col backup", "Doc");
     world
         .run("col restore --all --tenant a --replace --force --state-dir elsewhere")
-        .with(0);
-    world.run("col backup").with(0);
+        .succeeds();
+    world.run("col backup").succeeds();
     assert_recovers(&world);
 }
 
@@ -189,19 +189,21 @@ fn the_mark_of_a_restore_from_another_machine_makes_a_new_backup_follow() {
 fn a_backup_that_cannot_identify_its_restored_collection_starts_over_unless_it_is_named() {
     for (world, name) in [
         (tenanted(&["a", "b", "c", "d"]), "Doc"),
-        (World::with(40), "Article"),
+        (World::with_objects(40), "Article"),
     ] {
         let world = saved(world, "");
         let with_data = contents(&world);
         let job = stop(&world, "col backup", name);
-        world.run(&format!("col rm {name} --force")).with(0);
-        world.run(ALL).with(0);
+        world.run(&format!("col rm {name} --force")).succeeds();
+        world.run(ALL).succeeds();
         assert_eq!(contents(&world), with_data);
-        world.run(&format!("jobs resume {job}")).with(8);
+        world
+            .run(&format!("jobs resume {job}"))
+            .exits(Exit::Mismatch);
         assert_eq!(world.unfinished(), Some(job));
         world
             .run("col backup")
-            .with(0)
+            .succeeds()
             .assert_says("the backup starts over");
         assert_recovers(&world);
     }
@@ -215,20 +217,20 @@ fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection
         ("./feed.json", ""),
         ("./feed.json", "--env-file vars"),
     ] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         fs::write(world.at("vars"), "SITE=north\n").unwrap();
-        world.run("col backup Article -o out").with(0);
+        world.run("col backup Article -o out").succeeds();
         stop(
             &world,
             &format!("col backup Article -o out {flags}"),
             "Article",
         );
-        world.run("col rm Article --force").with(0);
+        world.run("col rm Article --force").succeeds();
         let object = json!({"id": "00000000-0000-4000-8000-000000000001", "properties": {}});
         let feed = json!({"schema": sample_definition("Article"), "objects": [object]});
         fs::write(world.at("feed.json"), feed.to_string()).unwrap();
-        world.run(&format!("col restore {file}")).with(0);
-        let ended = world.run("col backup --resume").with(0);
+        world.run(&format!("col restore {file}")).succeeds();
+        let ended = world.run("col backup --resume").succeeds();
         ended.assert_says("the backup starts over");
         assert_eq!(ended.stderr.matches("note: continuing").count(), 1);
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 2));
@@ -238,7 +240,7 @@ fn a_bare_resume_starts_over_if_a_restore_or_an_import_has_filled_the_collection
 #[test]
 #[ignore = "thorough"]
 fn the_env_file_of_a_job_does_not_change_which_job_a_bare_resume_takes() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     fs::write(world.at("vars"), "ELYSIACTL_NO_INPUT=true\n").unwrap();
     stop(
         &world,
@@ -248,7 +250,7 @@ fn the_env_file_of_a_job_does_not_change_which_job_a_bare_resume_takes() {
     let terminal = Pty::open();
     let mut command = world.command("jobs resume");
     command.stdin(terminal.end());
-    start(command).wait().with(0);
+    start(command).wait().succeeds();
     assert_eq!((world.unfinished(), world.archives("out").len()), (None, 1));
 }
 
@@ -262,11 +264,11 @@ fn assert_salvages(world: &World, ended: &Ended) {
         0,
         "",
     )
-    .with(3);
+    .exits(Exit::Incomplete);
     let archive = world.archives("<DEST>").remove(0);
     world
         .run(&format!("col restore <DEST>/{archive} --name Saved"))
-        .with(3);
+        .exits(Exit::Incomplete);
     assert!(world.store().count("Saved") > 0);
 }
 
@@ -281,14 +283,14 @@ fn an_unfinished_archive_stays_only_if_it_is_the_only_copy_of_a_lost_collection(
         ("json", false, false, true),
         ("json", false, false, false),
     ] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         let backup = format!("col backup Article -o out --resume --format {format}");
         if has_archive {
-            world.run(&backup).with(0);
+            world.run(&backup).succeeds();
         }
         let job = stop(&world, &backup, "Article");
         if is_lost {
-            world.run("col rm Article --force").with(0);
+            world.run("col rm Article --force").succeeds();
             world.store().create(&sample_definition("Article")).unwrap();
         }
         world.pass_hours(25);
@@ -300,9 +302,9 @@ fn an_unfinished_archive_stays_only_if_it_is_the_only_copy_of_a_lost_collection(
             lease["heartbeat"] = "2020-01-01T00:00:00Z".into();
             fs::write(file, lease.to_string()).unwrap();
         }
-        let ended = world.run(&format!("{backup} -q")).with(0);
+        let ended = world.run(&format!("{backup} -q")).succeeds();
         if is_lost && !has_archive {
-            world.run(&backup).with(0);
+            world.run(&backup).succeeds();
             ended.assert_says("to remove it, run `rm -r ");
             assert_salvages(&world, &ended);
         } else {
@@ -313,7 +315,7 @@ fn an_unfinished_archive_stays_only_if_it_is_the_only_copy_of_a_lost_collection(
 
 #[test]
 fn commands_that_find_no_archive_name_the_unfinished_one() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let job = stop(&world, "col backup Article -o out", "Article");
     let hidden = world
         .hidden("out")
@@ -322,13 +324,13 @@ fn commands_that_find_no_archive_name_the_unfinished_one() {
     let path = format!("out/{}", hidden.unwrap());
     world
         .run("backups ls --from out")
-        .with(0)
+        .succeeds()
         .assert_says(&path);
-    world.run(ALL).with(10).assert_says(&path);
+    world.run(ALL).exits(Exit::NotFound).assert_says(&path);
     assert!(
         world
             .run(&format!("jobs show {job}"))
-            .with(0)
+            .succeeds()
             .stdout
             .contains(&path)
     );
@@ -336,7 +338,7 @@ fn commands_that_find_no_archive_name_the_unfinished_one() {
         &world,
         &world
             .run("col restore --latest Article --from out")
-            .with(10),
+            .exits(Exit::NotFound),
     );
 }
 
@@ -348,18 +350,21 @@ fn a_resume_waits_for_a_destination_that_is_gone() {
         "col backup --all -o out",
         "col backup",
     ] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         write_profiles(&world, &[("default", &world, "")]);
         let job = stop(&world, backup, "Article");
         fs::rename(world.at("out"), world.at("away")).unwrap();
         for words in [backup, &format!("jobs resume {job}")] {
-            world.run(words).with(10).assert_says("mount the disk");
+            world
+                .run(words)
+                .exits(Exit::NotFound)
+                .assert_says("mount the disk");
             assert!(!world.path().join("out").exists());
         }
-        let status = world.run("status").with(13).stdout;
+        let status = world.run("status").exits(Exit::Difference).stdout;
         assert!(status.contains("mount the disk"), "{status}");
         fs::rename(world.at("away"), world.at("out")).unwrap();
-        world.run(backup).with(0);
+        world.run(backup).succeeds();
         assert_eq!(
             Vec::from_iter(world.jobs().iter().map(|it| it.job.to_string())),
             [job]
@@ -370,7 +375,7 @@ fn a_resume_waits_for_a_destination_that_is_gone() {
 #[test]
 fn only_its_own_output_or_a_new_folder_starts_an_old_backup_without_a_destination_over() {
     for is_created in [false, true] {
-        let world = World::with(40);
+        let world = World::with_objects(40);
         write_profiles(&world, &[("default", &world, "")]);
         let resume = format!(
             "jobs resume {}",
@@ -378,15 +383,15 @@ fn only_its_own_output_or_a_new_folder_starts_an_old_backup_without_a_destinatio
         );
         fs::remove_dir_all(world.at("out")).unwrap();
         world.pass_hours(25);
-        world.run(&resume).with(10);
-        world.run("col backup Article").with(10);
+        world.run(&resume).exits(Exit::NotFound);
+        world.run("col backup Article").exits(Exit::NotFound);
         if is_created {
             fs::create_dir(world.at("out")).unwrap();
-            world.run(&resume).with(0);
+            world.run(&resume).succeeds();
         } else {
             world
                 .run("col backup Article -o out -q")
-                .with(0)
+                .succeeds()
                 .assert_says("is created again");
         }
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 1));
@@ -403,7 +408,7 @@ fn a_run_does_not_create_a_destination_again_that_goes_away_under_it() {
     assert_ne!(running.wait().code, Some(0));
     assert!(!world.path().join("out").exists());
     fs::rename(world.at("away"), world.at("out")).unwrap();
-    world.run("col backup").with(0);
+    world.run("col backup").succeeds();
     assert_recovers(&world);
 }
 
@@ -414,9 +419,9 @@ fn the_advice_and_the_cancellation_are_true_while_the_destination_is_gone() {
     fs::rename(world.at("out"), world.at("away")).unwrap();
     world
         .run("col backup")
-        .with(10)
+        .exits(Exit::NotFound)
         .assert_says("create the folder and run");
-    let cancelled = world.run(&format!("jobs cancel {job} --force")).with(0);
+    let cancelled = world.run(&format!("jobs cancel {job} --force")).succeeds();
     cancelled.assert_says("its unfinished archive is not");
     assert!(!world.path().join("out").exists());
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
 
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 use super::shop::{NIGHT, archives, contents, new_machine, plain, shop, write_profiles};
 
@@ -28,37 +28,37 @@ fn as_root_new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
     let owner = 54_321;
     let not_of = |user: u32, places: &str| {
         shell(&world, &format!("find {places} -mindepth 1 ! -user {user}"))
-            .with(0)
+            .succeeds()
             .stdout
     };
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     shell(
         &world,
         &format!("mkdir empty elsewhere && chown -R {owner} state out empty"),
     )
-    .with(0);
+    .succeeds();
     world
         .run(&format!(
             "{NIGHT} --differential --checkpoint points --log-file state/elysiactl/log"
         ))
-        .with(0);
+        .succeeds();
     let restore = "col restore --from out --latest A --name B --on-success true";
     world.run_killed(restore, 1, ("POST", "/v1/batch/objects"), Moment::After);
     assert_eq!(not_of(owner, "state out"), "");
     let resumed = world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-        .with(0);
+        .succeeds();
     resumed.assert_says("the hook --on-success");
     assert_eq!(not_of(owner, "state out"), "");
 
-    world.run("key new out/key").with(0);
+    world.run("key new out/key").succeeds();
     assert_eq!(fs::metadata(world.at("out/key")).unwrap().uid(), me);
-    world.run("col backup A -o empty").with(0);
+    world.run("col backup A -o empty").succeeds();
     fs::remove_dir_all(world.at("out/.runs")).unwrap();
     symlink("../elsewhere", world.at("out/.runs")).unwrap();
     world
         .run(NIGHT)
-        .with(0)
+        .succeeds()
         .assert_says("still belongs to root");
     assert_eq!(not_of(me, "empty elsewhere"), "");
 }
@@ -67,7 +67,7 @@ fn as_root_new_files_get_the_owner_of_the_jobs_and_archives_beside_them() {
 #[test]
 #[ignore = "thorough"]
 fn as_root_a_backup_that_proc_hides_is_still_running() {
-    let world = World::with(90);
+    let world = World::with_objects(90);
     let hidden = |line: &str| {
         let mount = "mount -t proc -o hidepid=2 proc /proc";
         let blind = "setpriv --regid=54321 --clear-groups --bounding-set=-sys_ptrace";
@@ -82,12 +82,12 @@ fn as_root_a_backup_that_proc_hides_is_still_running() {
     }
     let words = "col backup Article -o out --batch-size 40 --workers 1";
     let first = world.start_held(words, 2, ("GET", "/v1/objects?class=Article&limit=40"));
-    hidden(&format!("\"$0\" {words} --state-dir other")).with(11);
+    hidden(&format!("\"$0\" {words} --state-dir other")).exits(Exit::Locked);
     world.sandbox.faults().clear();
-    let archive = first.wait().with(0).path();
+    let archive = first.wait().succeeds().path();
     world
         .run(&format!("col verify {} --live", archive.display()))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn an_unreadable_job_and_an_unreadable_cache_stop_no_backup() {
     fs::create_dir_all(world.at("out/.backup_catalog.json")).unwrap();
     let ended = world
         .run(&format!("{NIGHT} --differential --keep-last 1"))
-        .with(0);
+        .succeeds();
     ended.assert_says("job 0badc0de cannot be read");
     assert_eq!(archives(&world, "A").len(), 1);
 }
@@ -107,7 +107,7 @@ fn an_unreadable_job_and_an_unreadable_cache_stop_no_backup() {
 fn a_restore_may_have_more_collections_than_the_soft_limit_on_files() {
     let world = plain(&[]);
     (0..40).for_each(|at| world.store().fill(&format!("C{at}"), 1, 4, 1));
-    world.run("col backup --all -o out").with(0);
+    world.run("col backup --all -o out").succeeds();
     let new = new_machine(&world);
     let restore = |limit| {
         shell(
@@ -115,8 +115,10 @@ fn a_restore_may_have_more_collections_than_the_soft_limit_on_files() {
             &format!("ulimit {limit} 40 && \"$0\" col restore --all --from out --resume"),
         )
     };
-    restore("-n").with(5).assert_says("`ulimit -n`");
-    restore("-S -n").with(0);
+    restore("-n")
+        .exits(Exit::Exhausted)
+        .assert_says("`ulimit -n`");
+    restore("-S -n").succeeds();
     assert_eq!(contents(&new), contents(&world));
 }
 
@@ -132,8 +134,8 @@ fn a_variable_can_turn_the_activation_of_a_profile_off_but_not_on() {
         )
     };
     let writes = world.writes();
-    backup(1).with(2);
-    backup(0).with(0);
+    backup(1).exits(Exit::Usage);
+    backup(0).succeeds();
     assert_eq!(world.writes(), writes);
 }
 
@@ -141,7 +143,7 @@ fn a_variable_can_turn_the_activation_of_a_profile_off_but_not_on() {
 #[ignore = "thorough"]
 fn the_cron_line_of_status_prints_only_problems() {
     let world = plain(&["A"]);
-    let init = world.run("config init -o out").with(0);
+    let init = world.run("config init -o out").succeeds();
     let line = init
         .stdout
         .lines()
@@ -152,7 +154,7 @@ fn the_cron_line_of_status_prints_only_problems() {
             .stdout
             .contains("no complete archive: A")
     );
-    world.run("col backup").with(0);
-    let quiet = shell(&world, line).with(0);
+    world.run("col backup").succeeds();
+    let quiet = shell(&world, line).succeeds();
     assert_eq!(quiet.stdout + &quiet.stderr, "");
 }

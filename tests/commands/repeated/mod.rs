@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Object, Settings, Store};
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use uuid::Uuid;
 
 mod results;
@@ -52,7 +52,7 @@ fn scene(activity: Option<Activity>) -> World {
     world.store().advance_clock(Duration::from_hours(1));
     world
         .run("col backup Doc -o out --activate-tenants")
-        .with(0);
+        .succeeds();
     world
 }
 
@@ -102,7 +102,7 @@ fn verify_by(way: WayIn, command: &str, activity: Activity, has_fault: bool) -> 
     let plain = format!("{command} {SMALL} --resume");
     let mut last = format!("{plain} --verify");
     if matches!(way, WayIn::RepeatedVerified) {
-        world.run(&last).with(0);
+        world.run(&last).succeeds();
     }
     let store = world.store().clone();
     let is_due = AtomicBool::new(has_fault);
@@ -115,7 +115,7 @@ fn verify_by(way: WayIn, command: &str, activity: Activity, has_fault: bool) -> 
         WayIn::New => last = last.replace(" --resume", ""),
         WayIn::Resume => drop(kill(&world, &last, WRITE)),
         WayIn::JobsResume => last = format!("jobs resume {}", kill(&world, &last, WRITE)),
-        WayIn::Repeated => drop(world.run(&plain).with(0)),
+        WayIn::Repeated => drop(world.run(&plain).succeeds()),
         WayIn::RepeatedVerified => {}
     }
     let ended = world.run(&last);
@@ -145,8 +145,8 @@ fn no_way_into_a_verification_hides_an_altered_object() {
     for (way, activity, [control, of_restore, of_copy]) in table {
         for (command, code) in [(RESTORE, of_restore), (COPY, of_copy)] {
             let cell = catch_unwind(|| {
-                verify_by(way, command, activity, false).with(control);
-                let ended = verify_by(way, command, activity, true).with(code);
+                verify_by(way, command, activity, false).exits_with_code(control);
+                let ended = verify_by(way, command, activity, true).exits_with_code(code);
                 assert_eq!(
                     ended.has("not compared: 2 inactive tenants"),
                     code == control
@@ -167,12 +167,16 @@ fn no_way_into_a_verification_hides_an_altered_object() {
 fn a_copy_that_did_not_verify_names_its_inactive_tenants_and_stores_nothing() {
     let world = scene(Some(Activity::Cold));
     let copy = format!("{COPY} --resume");
-    world.run(&copy).with(0);
+    world.run(&copy).succeeds();
     assert!(alter(world.store(), "Copy", "a"));
-    let ended = world.run(&format!("{copy} --verify")).with(3);
+    let ended = world
+        .run(&format!("{copy} --verify"))
+        .exits(Exit::Incomplete);
     ended.assert_has_words("not compared: 2 inactive tenants of `Doc`");
-    assert!(!world.run(&copy).with(0).has("not compared"));
-    world.run(&format!("{copy} --verify")).with(3);
+    assert!(!world.run(&copy).succeeds().has("not compared"));
+    world
+        .run(&format!("{copy} --verify"))
+        .exits(Exit::Incomplete);
 
     for (collection, tenant) in [("Doc", "a"), ("Doc", "b"), ("Copy", "a"), ("Copy", "b")] {
         world
@@ -181,7 +185,7 @@ fn a_copy_that_did_not_verify_names_its_inactive_tenants_and_stores_nothing() {
     }
     ended.assert_has_words("`elysiactl col diff` with the same source and target");
     let writes = world.writes();
-    let found = world.run("col diff Doc Copy").with(13);
+    let found = world.run("col diff Doc Copy").exits(Exit::Difference);
     assert!(
         found.stdout.contains(&Uuid::from_u128(1).to_string()),
         "{found:#?}"
@@ -196,15 +200,22 @@ fn a_copy_with_an_alias_or_new_vectors_is_verified_only_by_its_job() {
         ("--switch-alias Live", "col diff"),
         ("--revectorize", "no command compares"),
     ] {
-        for (first, code) in [("", 3), ("--verify", 0)] {
+        for (first, code) in [("", Exit::Incomplete), ("--verify", Exit::Done)] {
             let world = scene(None);
             world.store().add_alias("Live", "Doc");
             let copy = format!("{COPY} {flag} --force --resume");
-            world.run(&format!("{copy} {first}")).with(0);
-            let ended = world.run(&format!("{copy} --verify")).with(code);
-            assert_eq!(ended.has("not compared: the contents"), code == 3);
-            assert_eq!(ended.words().contains(way), code == 3, "{ended:#?}");
-            world.run(&copy).with(0);
+            world.run(&format!("{copy} {first}")).succeeds();
+            let ended = world.run(&format!("{copy} --verify")).exits(code);
+            assert_eq!(
+                ended.has("not compared: the contents"),
+                code == Exit::Incomplete
+            );
+            assert_eq!(
+                ended.words().contains(way),
+                code == Exit::Incomplete,
+                "{ended:#?}"
+            );
+            world.run(&copy).succeeds();
         }
     }
 }
@@ -215,10 +226,12 @@ fn skip_inactive_leaves_only_a_copied_tenant_uncompared() {
     let world = scene(Some(Activity::Hot));
     world.store().set_activity("Doc", "b", Activity::Cold);
     let copy = "col copy Doc Copy --skip-inactive --resume";
-    world.run(copy).with(0);
-    world.run(&format!("{copy} --verify")).with(0);
+    world.run(copy).succeeds();
+    world.run(&format!("{copy} --verify")).succeeds();
     world.store().set_activity("Doc", "a", Activity::Cold);
-    let ended = world.run(&format!("{copy} --verify")).with(3);
+    let ended = world
+        .run(&format!("{copy} --verify"))
+        .exits(Exit::Incomplete);
     ended.assert_has_words("not compared: 1 inactive tenant of `Doc`");
 }
 
@@ -226,12 +239,12 @@ fn skip_inactive_leaves_only_a_copied_tenant_uncompared() {
 #[ignore = "thorough"]
 fn a_repeated_restore_of_everything_counts_its_inactive_tenants() {
     let world = scene(Some(Activity::Cold));
-    world.run("col rm Doc --force").with(0);
+    world.run("col rm Doc --force").succeeds();
     let restore = "col restore --from out --all --verify --resume";
-    assert!(!world.run(restore).with(0).has("not compared"));
+    assert!(!world.run(restore).succeeds().has("not compared"));
     world
         .run(restore)
-        .with(0)
+        .succeeds()
         .assert_has_words("note: not compared: 2 inactive tenants");
 }
 
@@ -240,26 +253,26 @@ fn a_repeated_replace_says_first_that_it_undoes_later_changes() {
     let world = scene(None);
     let replace = "col restore --from out --latest Doc --replace";
     let run = |flags| world.run(&format!("{replace} {flags}"));
-    assert!(!run("--force --resume").with(0).has(UNDONE));
+    assert!(!run("--force --resume").succeeds().has(UNDONE));
     let job = world.jobs().pop().unwrap();
     let time = job.started[..16].replace('T', " ");
     let note = format!("note: job {} of {time} UTC has already restored", job.job);
     write(&world, "Doc", "", 7, "later");
 
     let writes = world.writes();
-    run("--resume --dry-run").with(0).assert_has_words(&note);
+    run("--resume --dry-run").succeeds().assert_has_words(&note);
     let unconfirmed = run("--resume");
     unconfirmed.assert_has_words(&note).assert_has("--force");
-    assert!(!run("--dry-run").with(0).has(UNDONE));
-    let bare = world.run("col restore --resume").with(2);
+    assert!(!run("--dry-run").succeeds().has(UNDONE));
+    let bare = world.run("col restore --resume").exits(Exit::Usage);
     bare.assert_has_words("`elysiactl jobs ls");
     assert_eq!(world.writes(), writes);
 
-    let again = run("--force --resume").with(0);
+    let again = run("--force --resume").succeeds();
     assert_eq!(again.words().matches(UNDONE).count(), 1);
     assert_eq!(world.store().count("Doc"), 6);
-    world.run("col backup Doc -o out").with(0);
-    assert!(!run("--resume --dry-run").with(0).has(UNDONE));
+    world.run("col backup Doc -o out").succeeds();
+    assert!(!run("--resume --dry-run").succeeds().has(UNDONE));
 }
 
 #[test]
@@ -271,7 +284,7 @@ fn the_restore_of_another_tenant_is_no_repetition() {
             "col restore --from out --latest Doc --tenant {tenant} --replace --force --resume"
         );
         assert_eq!(
-            world.run(&replace).with(0).has(UNDONE),
+            world.run(&replace).succeeds().has(UNDONE),
             is_repeated,
             "{tenant}"
         );
@@ -284,8 +297,8 @@ fn a_restore_behind_its_alias_says_that_it_is_not_compared_again() {
     let world = scene(Some(Activity::Cold));
     world.store().add_alias("Live", "Doc");
     let restore = format!("{RESTORE} --switch-alias Live --verify --force --resume");
-    assert!(!world.run(&restore).with(0).has("not compared"));
-    let again = world.run(&restore).with(0);
+    assert!(!world.run(&restore).succeeds().has("not compared"));
+    let again = world.run(&restore).succeeds();
     again.assert_has_words("note: not compared: the objects of `Copy`");
     again.assert_has_words("note: not compared: 2 inactive tenants");
 }

@@ -21,7 +21,7 @@ fn only_a_complete_job_is_called_verified() {
     let world = scene(None);
     world
         .run(&format!("{RESTORE} --verify"))
-        .with(0)
+        .succeeds()
         .assert_has(", verified");
     reject_one_object(&world);
     for command in [
@@ -36,13 +36,15 @@ fn only_a_complete_job_is_called_verified() {
             "{ended:#?}"
         );
         let shown = world.run(&format!("jobs show {}", world.jobs().pop().unwrap().job));
-        assert!(!shown.with(0).stdout.contains(", verified"));
+        assert!(!shown.succeeds().stdout.contains(", verified"));
     }
 }
 
 /// Records beside the archive that it differed from its collection, and returns the path of that record.
 fn record_difference(world: &World) -> String {
-    world.run(&format!("col verify {}", archive(world))).with(0);
+    world
+        .run(&format!("col verify {}", archive(world)))
+        .succeeds();
     let path = world.at(&format!("out/.{}.verified.json", world.archives("out")[0]));
     let mut record: serde_json::Value =
         serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
@@ -63,18 +65,18 @@ fn an_archive_that_differed_from_its_collection_restores_as_incomplete() {
     let record = record_difference(&world);
     let restore = |flags| world.run(&format!("col restore {} {flags}", archive(&world)));
     for _ in ["new", "repeated"] {
-        let ended = restore("--name Copy --verify --resume").with(3);
+        let ended = restore("--name Copy --verify --resume").exits(Exit::Incomplete);
         ended.assert_has_words("differed from its collection when it was made");
         assert!(!ended.has(", verified"));
     }
     world.assert_equal("Doc", "Copy");
-    restore("--replace --force").with(14);
-    restore("--name Empty --skip-data").with(0);
+    restore("--replace --force").exits(Exit::Incompatible);
+    restore("--name Empty --skip-data").succeeds();
     std::fs::write(&record, "{").unwrap();
-    restore("--name Damaged").with(0);
+    restore("--name Damaged").succeeds();
     std::fs::remove_file(&record).unwrap();
     std::fs::create_dir(&record).unwrap();
-    restore("--name Unreadable").with(0);
+    restore("--name Unreadable").succeeds();
 }
 
 #[test]
@@ -87,16 +89,19 @@ fn a_repeated_recovery_from_an_archive_that_differed_stays_incomplete() {
         "col restore --all --from out --verify --resume --use-archive {}",
         archive(&world)
     );
-    world.run(&restore).with(3).assert_has_words(warning);
+    world
+        .run(&restore)
+        .exits(Exit::Incomplete)
+        .assert_has_words(warning);
     let writes = world.writes();
-    let repeated = world.run(&restore).with(3);
+    let repeated = world.run(&restore).exits(Exit::Incomplete);
     repeated
         .assert_has_words(warning)
         .assert_has("has already restored");
     assert!(!repeated.has("--merge"), "{repeated:#?}");
     let summary = world
         .run(&format!("{restore} --json"))
-        .with(3)
+        .exits(Exit::Incomplete)
         .json()
         .pop()
         .unwrap();
@@ -119,7 +124,7 @@ fn changes_are_said_to_be_undone_only_in_a_tenant_that_was_written_before() {
             "col restore {} --merge --force --resume {flags}",
             archive(&world)
         );
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         assert_eq!(ended.has(UNDONE), is_undone, "{flags}: {ended:#?}");
     }
 }
@@ -133,14 +138,18 @@ fn a_link_to_an_archive_shows_and_clears_its_difference() {
     let writes = world.writes();
     for flags in ["--replace", "--name Next --switch-alias Live"] {
         let refused = world.run(&format!("col restore link {flags} --force"));
-        refused.with(14).assert_says("differed from its collection");
+        refused
+            .exits(Exit::Incompatible)
+            .assert_says("differed from its collection");
     }
     assert_eq!(world.writes(), writes);
-    world.run("col restore link --name Linked").with(3);
+    world
+        .run("col restore link --name Linked")
+        .exits(Exit::Incomplete);
 
     world.store().put("Doc", "", Uuid::from_u128(7), None);
-    world.run("col verify link --live").with(0);
-    world.run("col restore link --replace --force").with(0);
+    world.run("col verify link --live").succeeds();
+    world.run("col restore link --replace --force").succeeds();
 }
 
 #[test]
@@ -150,14 +159,18 @@ fn the_difference_survives_a_resume_and_does_not_fail_a_retry_of_rejects() {
     record_difference(&world);
     let restore = format!("col restore {} {SMALL} --name", archive(&world));
     let job = kill(&world, &format!("{restore} Copy"), WRITE);
-    world.run(&format!("jobs resume {job}")).with(3);
+    world
+        .run(&format!("jobs resume {job}"))
+        .exits(Exit::Incomplete);
     reject_one_object(&world);
-    world.run(&format!("{restore} Other")).with(3);
+    world
+        .run(&format!("{restore} Other"))
+        .exits(Exit::Incomplete);
     world.sandbox.faults().clear_object(Uuid::from_u128(3));
     let job = world.jobs().pop().unwrap().job;
     world
         .run(&format!("col restore --retry-rejects {job}"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -172,18 +185,20 @@ fn a_collection_among_the_archives_is_refused_before_the_first_write() {
         "latest Staging --from out".to_owned(),
     ] {
         let ended = world.run(&format!("col restore {words} --merge --force"));
-        ended.with(10).assert_has_words("--name Staging");
+        ended
+            .exits(Exit::NotFound)
+            .assert_has_words("--name Staging");
     }
     assert_eq!(world.writes(), writes);
 
     world
         .run(&format!("col restore {file} missing.json --merge --force"))
-        .with(10);
+        .exits(Exit::NotFound);
     assert!(!is_altered(&world, "Doc", ""));
     create(&world, "Other", false);
-    let other = world.run("col backup Other -o other").with(0).path();
+    let other = world.run("col backup Other -o other").succeeds().path();
     std::fs::rename(world.path().join(other), world.at("Staging")).unwrap();
     world
         .run(&format!("col restore {file} Staging --merge --force"))
-        .with(0);
+        .succeeds();
 }

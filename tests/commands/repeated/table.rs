@@ -60,7 +60,7 @@ fn observe(world: &World, command: &str) -> String {
 fn observe_row(command: &str, target: &str) -> Vec<String> {
     let world = scene(None);
     if command.contains("--all") {
-        world.run("col rm Doc --force").with(0);
+        world.run("col rm Doc --force").succeeds();
     } else if command.contains("--merge") || command.contains("--replace") {
         create(&world, "Copy", false);
     }

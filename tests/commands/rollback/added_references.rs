@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Settings, Store, When};
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use support::sample;
 use uuid::Uuid;
 
@@ -126,7 +126,7 @@ impl Scene {
 fn requests_of_merge(source: &str, flags: &str, added: u128) -> usize {
     let scene = Scene::new(source, added);
     let before = scene.world.sandbox.requests().len();
-    scene.run(flags).with(0);
+    scene.run(flags).succeeds();
     scene.assert_exact();
     assert_eq!(scene.replaced_lists(), 0, "{source} {flags}");
     assert!(scene.world.sandbox.count(APPEND.0, APPEND.1) <= 20);
@@ -155,13 +155,13 @@ fn the_requests_for_references_grow_with_the_batches() {
 #[ignore = "thorough"]
 fn a_change_between_the_passes_is_kept_and_no_reference_is_doubled() {
     for (source, title, theirs, code, expected) in [
-        ("archive", "later", &[][..], 3, &[][..]),
-        ("archive", "ours", &[4], 3, &[4]),
-        ("archive", "ours", &[1], 3, &[1]),
-        ("archive", "ours", &TARGETS, 0, &TARGETS),
-        ("collection", "later", &[], 3, &[]),
-        ("collection", "ours", &TARGETS, 0, &TARGETS),
-        ("file", "ours", &[1], 0, &TARGETS),
+        ("archive", "later", &[][..], Exit::Incomplete, &[][..]),
+        ("archive", "ours", &[4], Exit::Incomplete, &[4]),
+        ("archive", "ours", &[1], Exit::Incomplete, &[1]),
+        ("archive", "ours", &TARGETS, Exit::Done, &TARGETS),
+        ("collection", "later", &[], Exit::Incomplete, &[]),
+        ("collection", "ours", &TARGETS, Exit::Done, &TARGETS),
+        ("file", "ours", &[1], Exit::Done, &TARGETS),
     ] {
         let scene = Scene::new(source, 3);
         let store = scene.world.store().clone();
@@ -171,21 +171,24 @@ fn a_change_between_the_passes_is_kept_and_no_reference_is_doubled() {
                 once.call_once(|| change(&store, title, theirs));
             }
         });
-        scene.run("").with(code);
+        scene.run("").exits(code);
         assert_eq!(scene.targets(""), expected, "{source} {title} {theirs:?}");
-        assert_eq!(scene.replaced_lists(), usize::from(code == 0));
+        assert_eq!(scene.replaced_lists(), usize::from(code == Exit::Done));
     }
 }
 
 #[test]
 fn a_reference_that_is_added_during_the_append_is_neither_doubled_nor_lost() {
-    for (theirs, code, expected) in [(2, 0, &TARGETS[..]), (4, 3, &[4, 1, 2, 3])] {
+    for (theirs, code, expected) in [
+        (2, Exit::Done, &TARGETS[..]),
+        (4, Exit::Incomplete, &[4, 1, 2, 3]),
+    ] {
         let scene = Scene::new("archive", 3);
         let store = scene.world.store().clone();
         scene
             .world
             .at_request(1, APPEND, move || change(&store, "ours", &[theirs]));
-        scene.run("").with(code);
+        scene.run("").exits(code);
         assert_eq!(scene.targets(""), expected);
     }
 }
@@ -204,20 +207,23 @@ fn a_list_that_a_crash_of_the_server_has_cut_short_is_completed() {
         When::Always,
         Fault::ResetBefore,
     ));
-    scene.run("").with(0);
+    scene.run("").succeeds();
     assert_eq!(faults.struck(crash), 1);
     scene.assert_exact();
 }
 
 #[test]
 fn a_resume_completes_a_list_that_was_cut_short_and_keeps_any_other_change() {
-    for (found, code, expected) in [(&[1, 2][..], 0, &TARGETS[..]), (&[1, 4], 3, &[1, 4])] {
+    for (found, code, expected) in [
+        (&[1, 2][..], Exit::Done, &TARGETS[..]),
+        (&[1, 4], Exit::Incomplete, &[1, 4]),
+    ] {
         let scene = Scene::new("archive", 3);
         scene
             .world
             .run_killed(&scene.merge, 1, APPEND, Moment::Before);
         change(scene.world.store(), "ours", found);
-        scene.run("").with(code);
+        scene.run("").exits(code);
         assert_eq!(scene.targets(""), expected);
     }
 }
@@ -249,7 +255,7 @@ fn lists_are_replaced_with_a_checkpoint_and_with_indexes_that_an_append_misses()
     ] {
         let schema = json!({"invertedIndexConfig": indexes});
         let scene = Scene::with_schema("archive", 3, schema);
-        scene.run(flags).with(0);
+        scene.run(flags).succeeds();
         scene.assert_exact();
         assert_eq!(scene.replaced_lists(), 3);
     }
@@ -276,7 +282,7 @@ fn references_are_exact_after_a_kill_or_a_lost_reply_at_any_request() {
                         ..Rule::any(When::Nth(number..=number), Fault::ResetAfter)
                     });
                 }
-                scene.run(FLAGS).with(0);
+                scene.run(FLAGS).succeeds();
                 scene.assert_exact();
             }
         }

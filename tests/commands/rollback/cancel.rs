@@ -2,18 +2,18 @@
 
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 use super::{WRITE, back_up, import, with_tenants};
 
 fn cancel(world: &World) -> Ended {
     let job = world.unfinished().unwrap();
-    world.run(&format!("jobs cancel {job}")).with(0)
+    world.run(&format!("jobs cancel {job}")).succeeds()
 }
 
 #[test]
 fn the_interrupted_batch_of_a_replace_is_indexed() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let expected = world.store().dump("Article");
     let restore = back_up(&world, "--workers 1");
     import(&world, "", &[0, 1, 2], &json!({"title": "spoilt"}));
@@ -38,7 +38,7 @@ fn objects_without_their_references_are_announced() {
     world.store().create(&definition).unwrap();
     import(&world, "", &[0], &json!({}));
     let restore = back_up(&world, "");
-    world.run("col clear Article --force").with(0);
+    world.run("col clear Article --force").succeeds();
     world.run_killed(
         &format!("{restore} --replace --force"),
         1,
@@ -50,7 +50,7 @@ fn objects_without_their_references_are_announced() {
 
 #[test]
 fn a_collection_that_was_never_created_is_not_called_kept() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let restore = back_up(&world, "") + " --name Copy";
     for words in [&restore, "col copy Article Copy"] {
         world.run_killed(words, 1, ("POST", "/v1/schema"), Moment::Before);
@@ -63,7 +63,7 @@ fn a_collection_that_was_never_created_is_not_called_kept() {
 
 #[test]
 fn the_interrupted_batch_of_a_copy_is_indexed() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let copy = "col copy Article Copy --workers 1 --transport rest";
     world.run_killed(copy, 1, WRITE, Moment::After);
     assert!(!world.store().unfindable("Copy").is_empty());
@@ -79,15 +79,15 @@ fn a_refused_resume_does_not_deny_the_writes_of_its_job() {
     import(&world, "a", &[0], &json!({"title": "spoilt"}));
     world.run_killed(&restore, 1, WRITE, Moment::After);
     world.store().set_activity("Article", "b", Activity::Frozen);
-    let ended = world.run(&restore).with(7);
+    let ended = world.run(&restore).exits(Exit::TargetRefused);
     assert!(!ended.stderr.contains("nothing was written"), "{ended:#?}");
 }
 
 #[test]
 fn a_cancelled_restore_of_everything_has_one_hint_and_a_check_that_reaches_its_server() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world.store().fill("Author", 3, 4, 2);
-    world.run("col backup --all -o all").with(0);
+    world.run("col backup --all -o all").succeeds();
     world.store().restore(&Store::new().snapshot());
     let restore = "col restore --all --from all --workers 1";
     world.run_killed(restore, 1, WRITE, Moment::After);
@@ -101,7 +101,7 @@ fn a_cancelled_restore_of_everything_has_one_hint_and_a_check_that_reaches_its_s
     ));
     world
         .run(&format!("{restore} --merge --on-conflict skip --force"))
-        .with(0);
+        .succeeds();
     assert_eq!(
         ["Article", "Author"].map(|it| world.store().count(it)),
         [3, 3]

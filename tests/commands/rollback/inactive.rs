@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Dumped};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 use super::{WRITE, back_up, import, with_tenants};
@@ -38,20 +38,20 @@ fn inactive_tenants_are_counted_saved_and_put_back() {
     let writes = world.writes();
     world
         .run(&format!("{restore} --dry-run"))
-        .with(0)
+        .succeeds()
         .assert_has_words("are not in these numbers");
     assert_eq!(world.writes(), writes);
 
     world
         .run(&restore)
-        .with(15)
+        .exits(Exit::Declined)
         .assert_has_words("objects to write 1 (1 changed, 0 missing) objects to delete 10");
     assert_eq!(world.store().tenants("Article"), states);
     assert_eq!(world.unfinished(), None);
 
     world
         .run(&format!("{restore} --force --verify --backup-to before"))
-        .with(0);
+        .succeeds();
     assert!(world.store().dump("Article") == expected);
     assert_eq!(world.store().tenants("Article"), states);
 }
@@ -69,7 +69,7 @@ fn after_a_kill_every_way_on_deactivates_the_tenant() {
             world.run_killed(&restore, 1, request, Moment::After);
             assert_ne!(world.store().tenants("Article"), states);
             let line = way.replace("ID", &world.unfinished().unwrap());
-            world.run(&line.replace("SAME", &restore)).with(0);
+            world.run(&line.replace("SAME", &restore)).succeeds();
             assert_eq!(
                 world.store().tenants("Article"),
                 states,
@@ -97,7 +97,7 @@ fn a_replace_that_has_yet_to_create_its_tenant_is_resumed() {
             .set_activity("Article", tenant, Activity::Cold);
     }
     world.run_killed(&restore, 1, ("POST", SET_TENANTS.1), Moment::Before);
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert!(world.store().dump("Article") == before);
 }
 
@@ -110,8 +110,8 @@ fn a_clear_whose_tenant_is_gone_says_how_to_end_its_unfinished_backup() {
     world.run_killed(clear, 3, pages, Moment::Before);
     world.store().remove_tenant("Article", "a");
     let cancel = format!("jobs cancel {}", world.unfinished().unwrap());
-    world.run(clear).with(10).assert_says(&cancel);
-    world.run(&format!("{cancel} --force")).with(0);
+    world.run(clear).exits(Exit::NotFound).assert_says(&cancel);
+    world.run(&format!("{cancel} --force")).succeeds();
     assert_eq!(world.unfinished(), None);
 }
 
@@ -123,7 +123,7 @@ fn a_kill_before_the_question_confirms_nothing() {
     world.run_killed(&restore, 1, SET_TENANTS, Moment::After);
     world
         .run(&format!("jobs resume {}", world.unfinished().unwrap()))
-        .with(15);
+        .exits(Exit::Declined);
     assert!(world.store().dump("Article") == spoilt);
     assert_eq!(world.store().tenants("Article")["a"], Activity::Cold);
 }
@@ -142,9 +142,9 @@ fn the_tenant_must_be_active_in_a_collection_that_is_only_referred_to() {
         property,
     );
     let restore = spoil(&world, &["a"]).0 + " --force";
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert_eq!(world.store().tenants("Author")["a"], Activity::Cold);
     world.store().set_activity("Author", "a", Activity::Frozen);
-    super::run_curl(&world, &world.run(&restore).with(7));
-    world.run(&restore).with(0);
+    super::run_curl(&world, &world.run(&restore).exits(Exit::TargetRefused));
+    world.run(&restore).succeeds();
 }

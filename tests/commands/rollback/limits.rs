@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Settings, UsageLimits};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{WRITE, back_up, has_title, import};
 
@@ -12,7 +12,7 @@ fn limited(limit: usize) -> World {
         objects: Some(limit),
         ..UsageLimits::default()
     };
-    let store = World::with(20).store().clone();
+    let store = World::with_objects(20).store().clone();
     World::over(
         Settings {
             usage_limits,
@@ -37,7 +37,7 @@ fn a_replace_makes_room_with_the_objects_that_its_plan_has_counted() {
         let ended = world.run(&format!(
             "{restore} --replace --force --transport {transport}"
         ));
-        ended.with(0).assert_has_words("deleted: 5 objects");
+        ended.succeeds().assert_has_words("deleted: 5 objects");
         assert!(world.store().dump("Article") == expected);
         support::assert_findable(world.store(), "Article", "the replacement");
     }
@@ -53,7 +53,7 @@ fn a_replace_at_the_limit_keeps_an_object_that_is_newer_than_its_plan() {
     import(&world, "", &[99], &json!({"title": "later"}));
     world
         .run(&restore)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("not deleted: 1 object");
     assert!(has_title(world.store(), 99, "later") && world.store().count("Article") == 21);
 }
@@ -62,11 +62,11 @@ fn a_replace_at_the_limit_keeps_an_object_that_is_newer_than_its_plan() {
 fn a_merge_that_meets_the_limit_within_its_first_batch_does_not_deny_its_writes() {
     let world = limited(24);
     let restore = back_up(&world, "--workers 1");
-    world.run("col clear Article --force").with(0);
+    world.run("col clear Article --force").succeeds();
     spoil(&world, 100..112);
     let ended = world
         .run(&format!("{restore} --merge --force --workers 1"))
-        .with(7);
+        .exits(Exit::TargetRefused);
     assert!(world.store().count("Article") > 12);
     assert!(!ended.stderr.contains("nothing was written"), "{ended:#?}");
     assert!(world.unfinished().is_some());

@@ -12,7 +12,7 @@ fn collections(world: &World) -> Vec<String> {
 #[test]
 #[ignore = "thorough"]
 fn retention_checks_and_restores_follow_a_switch_and_a_return() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     world.store().fill("Another", 8, 4, 1);
     world.store().fill("Note", 2, 4, 1);
     let night = |name: &str| {
@@ -20,19 +20,19 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
         let ended = world
             .run("col backup Live Note -o out --verify --keep-last 3 --metrics-file night.prom");
         assert!(!ended.stderr.contains("warning"), "{ended:#?}");
-        ended.with(0);
+        ended.succeeds();
     };
     ["Article", "Another"].into_iter().for_each(night);
 
     let check = world
         .run("backups check --from out --max-age 1d --json")
-        .with(0)
+        .succeeds()
         .json();
     let checked = check.iter().filter_map(|it| it["collection"].as_str());
     assert!(checked.eq(["Live", "Note"]), "{check:#?}");
     world
         .run("backups check Live --from out --max-age 1d")
-        .with(0);
+        .succeeds();
 
     for (suffix, choice) in ["--latest Live", "latest:Live", "--latest", "--run latest"]
         .iter()
@@ -42,7 +42,7 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
             .run(&format!(
                 "col restore --from out {choice} --name-suffix {suffix}"
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(
             ["Another", "Article"].map(|it| world.store().count(&format!("{it}{suffix}"))),
             [8, 0]
@@ -51,12 +51,12 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
 
     world
         .run("col restore --from out --latest Article --name Old")
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Old"), 10);
 
     world
         .run("backups ls Live --from out")
-        .with(0)
+        .succeeds()
         .assert_has_words("by-alias:Live");
     let metrics = std::fs::read_to_string(world.at("night.prom")).unwrap();
     assert!(
@@ -73,9 +73,9 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
 
 #[test]
 fn nights_may_change_from_the_name_of_a_collection_to_its_alias() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     world.store().add_alias("Live", "Article");
-    world.run("col backup Article -o out").with(0);
+    world.run("col backup Article -o out").succeeds();
     world.store().fill("Article", 2, 4, 2);
     world.store().fill("Note", 2, 4, 1);
     world.run_killed(
@@ -86,11 +86,11 @@ fn nights_may_change_from_the_name_of_a_collection_to_its_alias() {
     );
     let resumed = world.run(&format!("jobs resume {}", world.unfinished().unwrap()));
     resumed
-        .with(0)
+        .succeeds()
         .assert_has_words("alias `Live` leads to `Article`");
     assert_eq!(collections(&world), ["Article", "Article", "Note"]);
     world
         .run("col restore --from out --latest --name-suffix Copy")
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("ArticleCopy"), 12);
 }

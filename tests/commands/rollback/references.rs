@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition, sample_id};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{WRITE, back_up, import};
 
@@ -43,7 +43,7 @@ pub(super) fn kept_in(source: &str, world: &World) -> String {
     if source == "archive" {
         return back_up(world, "--workers 1");
     }
-    world.run("col copy Article Kept").with(0);
+    world.run("col copy Article Kept").succeeds();
     "col copy Kept Article".to_owned()
 }
 
@@ -80,7 +80,7 @@ fn references_are_put_back_for_several_objects_at_a_time() {
         .into_iter()
         .for_each(|rule| world.wait_until_struck(rule));
     faults.clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     assert!(world.store().dump("Article") == expected);
 }
 
@@ -111,7 +111,7 @@ fn an_existing_object_has_references_at_every_request_and_needs_none_of_its_own(
         });
         let ended = world
             .run(&format!("{restore} {flags} --force --batch-size 7"))
-            .with(0);
+            .succeeds();
         ended.assert_has_words("0 equal (not written again), 39 overwritten");
         assert!(world.store().dump("Article") == expected);
         assert!(!lacked.try_iter().any(|it| it));
@@ -141,7 +141,7 @@ fn an_object_that_is_written_between_the_passes_gets_no_archived_references() {
         import(&world, "", &[2], &json!({"title": "later"}));
         import(&world, "", &[3], &referring_to(1));
 
-        let ended = world.run(&restore).with(3);
+        let ended = world.run(&restore).exits(Exit::Incomplete);
         ended.assert_has_words("2 objects, such as");
         ended.assert_has_words("it has changed since the job wrote it");
         let refers_to = |from, to| refers_to(&world, from, to);
@@ -167,10 +167,10 @@ fn references_to_missing_objects_are_added_by_a_resume_and_by_a_cancellation() {
         let ended = world.run(&format!("jobs {verb} {}", world.unfinished().unwrap()));
         // `--merge` alone overwrites whatever applications write.
         let is_overwritten = verb == "resume" && flags == "--merge";
-        let ended = ended.with(if verb == "cancel" || is_overwritten {
-            0
+        let ended = ended.exits(if verb == "cancel" || is_overwritten {
+            Exit::Done
         } else {
-            3
+            Exit::Incomplete
         });
         assert!(
             refers_to(&world, 2, 0) && refers_to(&world, 3, 0),
@@ -210,11 +210,11 @@ fn an_object_that_refers_to_an_inactive_tenant_stays_as_it_is() {
     let restore = restore + " --replace --force";
     world
         .run(&restore)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("tenant not active");
     assert!(world.store().dump("Article") == spoilt);
 
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert!(world.store().dump("Article") == expected);
 }
 
@@ -236,7 +236,7 @@ fn an_object_that_is_changed_after_an_interrupted_write_is_reported_without_its_
     import(&world, "", &[1], &json!({"title": "later"}));
     world
         .run(&restore)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("without some of its references");
 }
 
@@ -289,7 +289,7 @@ fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() 
     put("Plant", 0, json!({}), json!([1, 1]));
     plant_all(1);
     let expected = ["Plant", "Bed"].map(|it| world.store().dump(it));
-    world.run("col backup Plant Bed -o out").with(0);
+    world.run("col backup Plant Bed -o out").succeeds();
     plant_all(2);
 
     let store = world.store().clone();
@@ -300,7 +300,7 @@ fn a_centroid_is_computed_after_the_objects_that_it_refers_to_are_overwritten() 
     });
     world
         .run("col restore --from out --all --replace --force --verify --batch-size 4")
-        .with(0);
+        .succeeds();
     assert!(["Plant", "Bed"].map(|it| world.store().dump(it)) == expected);
     assert!(counted.try_iter().all(|it| it == 19));
 }
@@ -320,7 +320,7 @@ fn an_object_that_is_deleted_between_the_passes_does_not_count_as_added() {
     world.at_request(1, WRITE, move || {
         store.put("Article", "", last.unwrap(), None)
     });
-    let ended = world.run(&restore).with(3);
+    let ended = world.run(&restore).exits(Exit::Incomplete);
     ended.assert_has_words("1 overwritten, 0 kept; 0 objects added");
 }
 
@@ -332,10 +332,12 @@ fn a_copy_that_may_not_add_references_says_how_to_add_them() {
     import(&world, "", &[1], &referring_to(0));
     let copy = kept_in("collection", &world) + " --merge --force --on-conflict";
     import(&world, "", &[1], &json!({}));
-    let ended = world.run(&format!("{copy} skip")).with(3);
+    let ended = world.run(&format!("{copy} skip")).exits(Exit::Incomplete);
     ended.assert_has_words("--on-conflict overwrite --ids @");
     assert!(!refers_to(&world, 1, 0));
     let id = sample_id("Article", 1, 1);
-    world.run(&format!("{copy} overwrite --ids {id}")).with(0);
+    world
+        .run(&format!("{copy} overwrite --ids {id}"))
+        .succeeds();
     assert!(refers_to(&world, 1, 0));
 }

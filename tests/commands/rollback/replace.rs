@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use elysiactl::error::Kind;
 use elysiactl::sandbox::{Activity, Dumped, sample_definition, sample_id};
 use serde_json::json;
 use support::program::schema::{check_line, schema};
-use support::program::{Moment, World, start};
+use support::program::{Exit, Moment, World, start};
 
 use super::{WRITE, back_up, has_title, import, with_tenants};
 
 const DELETE: (&str, &str) = ("DELETE", "/v1/batch/objects");
-const INCOMPATIBLE: Kind = Kind::Incompatible;
 
 /// Changes two objects, deletes one and adds four.
 fn spoil(world: &World, tenant: &str) {
@@ -48,11 +46,11 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
     let spoilt = dump(&world);
     let times = Vec::from_iter(expected.iter().map(updated));
 
-    let question = world.run(&restore).with(15);
+    let question = world.run(&restore).exits(Exit::Declined);
     question.assert_has_words("objects to write 3 (2 changed, 1 missing) objects to delete 4");
     let lines = world
         .run(&format!("{restore} --dry-run --json"))
-        .with(0)
+        .succeeds()
         .json();
     lines.iter().for_each(|line| check_line(&schema(), line));
     assert!(
@@ -64,7 +62,7 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
 
     world
         .run(&format!("{restore} --force"))
-        .with(0)
+        .succeeds()
         .assert_has_words("deleted: 4 objects");
     assert!(dump(&world) == expected);
     let written = expected
@@ -79,7 +77,7 @@ fn one_command_puts_a_tenant_back_and_writes_only_what_differs() {
 #[ignore = "thorough"]
 fn what_is_written_after_the_question_is_not_deleted() {
     for place in ["", "--checkpoint shared"] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         let expected = dump(&world);
         let restore = back_up(&world, "");
         let restore = format!("{restore} --replace --force --resume {place}");
@@ -88,11 +86,11 @@ fn what_is_written_after_the_question_is_not_deleted() {
         import(&world, "", &[100, 200], &json!({"title": "later"}));
         world
             .run(&restore)
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_has_words("not deleted: 2 objects");
         assert!(has_title(world.store(), 100, "later") && has_title(world.store(), 200, "later"));
         assert_eq!(world.store().count("Article"), 12);
-        world.run(&restore).with(0);
+        world.run(&restore).succeeds();
         assert!(dump(&world) == expected);
     }
 }
@@ -107,14 +105,14 @@ fn tenants_that_the_backup_did_not_read_are_not_touched() {
     world.store().add_tenant("Article", "new", Activity::Hot);
     spoil(&world, "new");
     let expected = dump(&world);
-    for (flags, code) in [("", 3), ("--tenant a", 0)] {
+    for (flags, code) in [("", Exit::Incomplete), ("--tenant a", Exit::Done)] {
         spoil(&world, "a");
-        world.run(&format!("{restore} {flags}")).with(code);
+        world.run(&format!("{restore} {flags}")).exits(code);
         assert!(dump(&world) == expected);
     }
     world
         .run(&format!("{restore} --tenant b"))
-        .with(INCOMPATIBLE.exit_code().into());
+        .exits(Exit::Incompatible);
 }
 
 #[test]
@@ -127,7 +125,7 @@ fn a_tenant_that_was_empty_is_emptied() {
     let restore = back_up(&world, "") + " --replace --force --resume";
     spoil(&world, "a");
     world.run_killed(&restore, 1, DELETE, Moment::After);
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert_eq!(world.store().count("Article"), 0);
 }
 
@@ -143,17 +141,17 @@ fn the_backup_before_it_undoes_it() {
         .run(&format!(
             "col restore --from out --latest {flags} --backup-to ./out"
         ))
-        .with(2);
+        .exits(Exit::Usage);
     world
         .run(&format!("{restore} {flags} --backup-to before"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Article"), 30);
     world
         .run(&format!(
             "col restore before/{} {flags}",
             world.archives("before")[0]
         ))
-        .with(0);
+        .succeeds();
     assert!(dump(&world) == spoilt);
 }
 
@@ -161,14 +159,14 @@ fn the_backup_before_it_undoes_it() {
 #[ignore = "thorough"]
 fn what_is_written_after_the_question_is_not_overwritten() {
     for flags in ["", "--backup-to before"] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         let restore = format!("{} --replace --force --resume {flags}", back_up(&world, ""));
         spoil(&world, "");
         world.run_killed(&restore, 1, WRITE, Moment::Before);
         import(&world, "", &[0], &json!({"title": "later"}));
         world
             .run(&restore)
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_has_words("not overwritten: 1 object");
         assert!(has_title(world.store(), 0, "later") && !has_title(world.store(), 3, "spoilt"));
         assert!(flags.is_empty() || world.archives("before").len() == 1);
@@ -178,7 +176,7 @@ fn what_is_written_after_the_question_is_not_overwritten() {
 #[test]
 #[ignore = "thorough"]
 fn what_a_resumed_safety_backup_lacks_is_not_deleted() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let flags = "--replace --force --resume --backup-to before --batch-size 2 --workers 1";
     let restore = format!("{} {flags}", back_up(&world, ""));
     import(&world, "", &Vec::from_iter(10..30), &json!({}));
@@ -190,7 +188,7 @@ fn what_a_resumed_safety_backup_lacks_is_not_deleted() {
     let saved = format!("before/{}", world.archives("before")[0]);
     world
         .run(&format!("col restore {saved} --name Saved"))
-        .with(0);
+        .succeeds();
     let has = |name, at| {
         world
             .store()
@@ -202,8 +200,10 @@ fn what_a_resumed_safety_backup_lacks_is_not_deleted() {
         (0..50).all(|at| has("Saved", at) || has("Article", at)),
         "{ended:#?}"
     );
-    ended.with(3).assert_says("or during the backup");
-    world.run(&restore).with(0);
+    ended
+        .exits(Exit::Incomplete)
+        .assert_says("or during the backup");
+    world.run(&restore).succeeds();
     assert_eq!(world.store().count("Article"), 10);
 }
 
@@ -221,17 +221,17 @@ fn nothing_is_replaced_if_a_resumed_safety_backup_lacks_objects_of_an_inactive_t
     world.store().advance_clock(Duration::from_secs(2));
     world
         .run(&restore)
-        .with(13)
+        .exits(Exit::Difference)
         .assert_says("that an inactive tenant may have");
     assert_eq!(world.store().count("Article"), 41);
     world
         .run(&restore)
-        .with(0)
+        .succeeds()
         .assert_says("deleted: 11 objects");
     let saved = format!("before/{}", world.archives("before")[1]);
     world
         .run(&format!("col restore {saved} --name Saved"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count("Saved"), 41);
 }
 
@@ -263,7 +263,7 @@ fn a_partial_or_damaged_archive_changes_nothing() {
     for restore in refused {
         let ended = world.run(&format!("{restore} --replace --force"));
         ended
-            .with(INCOMPATIBLE.exit_code().into())
+            .exits(Exit::Incompatible)
             .assert_has_words("needs a whole archive");
     }
 
@@ -275,12 +275,12 @@ fn a_partial_or_damaged_archive_changes_nothing() {
     ] {
         world
             .run(&format!("{whole} --replace --force {flags}"))
-            .with(2);
+            .exits(Exit::Usage);
     }
 
     let mut command = world.command(&format!("{whole} --merge --force"));
     command.env("ELYSIACTL_REPLACE", "1");
-    start(command).wait().with(2);
+    start(command).wait().exits(Exit::Usage);
 
     // The last object is in another tenant.
     let path = world.path().join(whole.rsplit(' ').next().unwrap());
@@ -290,21 +290,21 @@ fn a_partial_or_damaged_archive_changes_nothing() {
     std::fs::write(path, text).unwrap();
     world
         .run(&format!("{whole} --replace --force --tenant a"))
-        .with(13);
+        .exits(Exit::Difference);
     assert!(dump(&world) == spoilt);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn requests_grow_with_pages() {
-    let world = World::with(1_000);
+    let world = World::with_objects(1_000);
     let expected = dump(&world);
     let restore = back_up(&world, "--batch-size 250");
     world.store().fill("Article", 2_500, 4, 2);
     let before = world.sandbox.requests().len();
     world
         .run(&format!("{restore} --replace --force --transport grpc"))
-        .with(0);
+        .succeeds();
     let requests = world.sandbox.requests().len() - before;
     assert!(dump(&world) == expected && requests < 200, "{requests}");
 }
@@ -322,7 +322,7 @@ fn a_merge_says_how_many_other_objects_stay() {
     ]);
     start(command)
         .wait()
-        .with(0)
+        .succeeds()
         .assert_has_words("other objects that stay in the collection: 4");
 }
 
@@ -331,24 +331,26 @@ fn a_merge_says_how_many_other_objects_stay() {
 fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
     // Another machine does not know of the job, and cannot mark its archive.
     for is_marked in [true, false] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         back_up(&world, "");
         spoil(&world, "");
         let restore = "col restore --from out --latest --force --resume --replace";
         world.run_killed(restore, 1, WRITE, Moment::Before);
         if is_marked {
-            world.run("col backup Article -o out").with(3);
-            world.run(restore).with(0).assert_has_words("resumed:");
+            world
+                .run("col backup Article -o out")
+                .exits(Exit::Incomplete);
+            world.run(restore).succeeds().assert_has_words("resumed:");
         } else {
             world
                 .run("col backup Article -o out --state-dir other")
-                .with(0);
+                .succeeds();
             let resume = format!("jobs resume {}", world.unfinished().unwrap());
             world
                 .run(&format!("{restore} Article"))
-                .with(8)
+                .exits(Exit::Mismatch)
                 .assert_has_words(&resume);
-            world.run(restore).with(0).assert_has_words("the newer");
+            world.run(restore).succeeds().assert_has_words("the newer");
         }
         assert!(!has_title(world.store(), 0, "spoilt"));
     }
@@ -357,7 +359,7 @@ fn a_resume_does_not_take_the_backup_of_the_half_restored_state() {
 /// The pages with vectors that a command reads before its first write.
 fn pages_before_writing(world: &World, words: &str) -> usize {
     let earlier = world.sandbox.requests().len();
-    world.run(words).with(0);
+    world.run(words).succeeds();
     let requests = world.sandbox.requests().split_off(earlier).into_iter();
     let reads = requests.take_while(|it| !it.matches(WRITE.0, WRITE.1));
     let is_page = |path: &str| path.starts_with("/v1/objects?") && path.contains("include=vector");
@@ -366,7 +368,7 @@ fn pages_before_writing(world: &World, words: &str) -> usize {
 
 #[test]
 fn objects_that_the_survey_has_found_equal_are_not_read_again() {
-    let world = World::with(40).over_rest();
+    let world = World::with_objects(40).over_rest();
     // The survey does not vouch for an object that was written in the second in which it starts.
     for Dumped { id, .. } in dump(&world) {
         let mut object = (*world.store().object("Article", "", id).unwrap()).clone();
@@ -380,7 +382,7 @@ fn objects_that_the_survey_has_found_equal_are_not_read_again() {
         .replace("col restore", "col diff")
         .replace("--replace --force", "Article");
     let earlier = world.sandbox.count("GET", "/v1/objects?");
-    world.run(&of_diff).with(13);
+    world.run(&of_diff).exits(Exit::Difference);
     let of_diff = world.sandbox.count("GET", "/v1/objects?") - earlier;
     // Two more pages are the samples from which the checks learn the dimensions.
     assert_eq!(pages_before_writing(&world, &restore), of_diff + 2);
@@ -389,7 +391,7 @@ fn objects_that_the_survey_has_found_equal_are_not_read_again() {
 
 #[test]
 fn a_job_without_the_record_of_equal_objects_compares_all_of_them() {
-    let world = World::with(40);
+    let world = World::with_objects(40);
     let restore = back_up(&world, "") + " --replace --force --resume";
     let expected = dump(&world);
     spoil(&world, "");
@@ -399,7 +401,7 @@ fn a_job_without_the_record_of_equal_objects_compares_all_of_them() {
     let mut files = files.map(|it| it.unwrap().path());
     let record = files.find(|it| it.to_string_lossy().contains(".equal-"));
     std::fs::remove_file(record.unwrap()).unwrap();
-    world.run(&restore).with(0).assert_has_words("37 equal");
+    world.run(&restore).succeeds().assert_has_words("37 equal");
     assert!(dump(&world) == expected);
 }
 
@@ -430,7 +432,7 @@ fn assert_interrupted_batch_counts(mode: &str) {
         world.run_killed(&restore, 2, WRITE, Moment::After);
         world
             .run(&restore)
-            .with(0)
+            .succeeds()
             .assert_has_words("2 equal (not written again), 3 overwritten, 0 kept; 1 object added");
     }
 }
@@ -448,7 +450,9 @@ fn the_plan_for_a_deleted_tenant_says_that_it_is_created() {
         ),
         ("--merge", "conflicts existing objects with the same id"),
     ] {
-        let asked = world.run(&format!("{restore} {flags}")).with(15);
+        let asked = world
+            .run(&format!("{restore} {flags}"))
+            .exits(Exit::Declined);
         asked.assert_has_words("missing tenants will be created: b ");
         asked.assert_has_words(conflicts);
     }
@@ -459,7 +463,7 @@ fn the_plan_for_a_deleted_tenant_says_that_it_is_created() {
 fn a_restore_that_passes_over_a_later_backup_asks_for_a_new_one() {
     const ADVICE: &str =
         "run `col backup` now, because the newest archive of `Article` is from before this restore";
-    let world = World::with(5);
+    let world = World::with_objects(5);
     let by_path = back_up(&world, "");
     let good = jiff::Timestamp::now().as_second() + 1;
     while jiff::Timestamp::now().as_second() <= good {
@@ -470,7 +474,7 @@ fn a_restore_that_passes_over_a_later_backup_asks_for_a_new_one() {
     let time = jiff::Timestamp::from_second(good).unwrap();
     let undo = format!("col restore Article --from out --at {time} --replace --force --resume");
     world.run_killed(&undo, 1, WRITE, Moment::After);
-    world.run(&undo).with(0).assert_has_words(ADVICE);
+    world.run(&undo).succeeds().assert_has_words(ADVICE);
     for (words, is_advised) in [
         (format!("{by_path} --replace --force"), true),
         (format!("{by_path} --name Before"), false),
@@ -479,7 +483,7 @@ fn a_restore_that_passes_over_a_later_backup_asks_for_a_new_one() {
             false,
         ),
     ] {
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         assert_eq!(ended.stderr.contains(ADVICE), is_advised, "{ended:#?}");
     }
 }

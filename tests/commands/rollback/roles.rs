@@ -8,7 +8,7 @@ use super::back_up;
 
 #[test]
 fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world.store().add_alias("Live", "Article");
     world.store().enable_roles();
     for (role, patterns) in [
@@ -30,7 +30,7 @@ fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
         let words = format!("{words} --switch-alias Live --dry-run");
         world
             .run(&words)
-            .with(0)
+            .succeeds()
             .assert_has_words("has moved: exact, pattern; add");
 
         let forbidden = Rule::new(
@@ -42,13 +42,13 @@ fn a_switch_names_the_roles_that_lose_access_or_says_that_it_cannot() {
         world.sandbox.faults().add(forbidden);
         world
             .run(&words)
-            .with(0)
+            .succeeds()
             .assert_has_words("lacks `read_roles`");
         world.sandbox.faults().clear();
     }
 
     let ended = world
         .run(&format!("{restore} --switch-alias Live --force"))
-        .with(0);
+        .succeeds();
     ended.assert_has_words("warning: these roles have permissions on `Article`");
 }

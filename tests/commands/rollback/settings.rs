@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{WRITE, back_up, import};
 
@@ -33,7 +33,7 @@ fn a_backup_a_merge_and_a_replace_update_no_schema() {
         format!("{restore} --merge --tenant a"),
     ] {
         import(&world, "a", &[0], &json!({"title": "spoilt"}));
-        world.run(&format!("{words} --force")).with(0);
+        world.run(&format!("{words} --force")).succeeds();
     }
     assert!(!world.writes().iter().any(|it| it == UPDATE));
     assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
@@ -43,11 +43,11 @@ fn a_backup_a_merge_and_a_replace_update_no_schema() {
 #[ignore = "thorough"]
 fn a_copy_and_a_clear_block_writes_without_an_update_of_the_schema() {
     let world = automatic(true);
-    world.run("col copy Article Copy --block-writes").with(0);
+    world.run("col copy Article Copy --block-writes").succeeds();
     assert_eq!(world.store().compressed_shards("Article"), [""; 0]);
     world
         .run("col clear Article --backup-to out --block-writes --force")
-        .with(0);
+        .succeeds();
     let writes = world.writes();
     let deletion = writes
         .iter()
@@ -65,7 +65,7 @@ fn a_tenant_that_is_created_after_the_last_pass_of_a_copy_is_reported() {
     });
     let ended = world.run("col copy Article Copy --block-writes --switch-alias Live --drain 1ms");
     ended
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("tenant `new` of `Article` was created or activated");
 }
 
@@ -86,7 +86,7 @@ fn a_tenant_that_is_created_during_a_block_is_reported() {
     });
     let ended = world
         .run("col backup Article -o out --block-writes")
-        .with(3);
+        .exits(Exit::Incomplete);
     ended.assert_has_words("shard `new` of `Article` may have accepted writes");
 }
 
@@ -95,11 +95,11 @@ fn a_tenant_that_is_created_during_a_block_is_reported() {
 fn a_new_collection_has_its_final_settings_from_the_start() {
     let world = automatic(false);
     let restore = back_up(&world, "") + " --resume";
-    world.run("col rm Article --force").with(0);
+    world.run("col rm Article --force").succeeds();
     world.run_killed(&restore, 1, WRITE, Moment::Before);
     let settings = &world.store().definition("Article").unwrap()["multiTenancyConfig"];
     assert!(settings["autoTenantCreation"] == true && settings["autoTenantActivation"] == true);
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert!(!world.writes().iter().any(|it| it == UPDATE));
 }
 
@@ -119,7 +119,7 @@ fn a_tenant_that_is_deleted_while_its_batch_waits_is_not_created_again() {
             .add(Rule::new(WRITE.0, WRITE.1, When::Nth(1..=1), refusal));
         let ended = world
             .run(&format!("{restore} {flags} --force --workers 1"))
-            .with(3);
+            .exits(Exit::Incomplete);
         ended.assert_has_words("tenants that were deleted during the job: a");
         assert_eq!(
             Vec::from_iter(world.store().tenants("Article").into_keys()),

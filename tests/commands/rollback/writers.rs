@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Fault, Rule, Store, When, sample_id};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use super::{WRITE, back_up, has_title, import};
 
@@ -32,7 +32,7 @@ fn update(store: &Store, at: usize) {
 
 /// An archive of `count` objects, of which the collection has older versions that differ. It lacks the objects 8 and 9.
 fn behind_its_archive(count: usize) -> (World, String) {
-    let world = World::with(count);
+    let world = World::with_objects(count);
     let all = Vec::from_iter(0..count);
     let store = world.store();
     let before = store.snapshot();
@@ -75,7 +75,7 @@ fn a_batch_that_waits_spares_what_applications_do_meanwhile() {
             });
             let ended = world
                 .run(&format!("{restore} {flags} --transport {transport}"))
-                .with(3);
+                .exits(Exit::Incomplete);
             ended.assert_has_words("6 overwritten, 2 kept");
             ended.assert_has_words("stays deleted");
             let store = world.store();
@@ -93,13 +93,13 @@ fn skip_spares_an_object_that_is_created_while_its_batch_waits() {
     during_a_failed_write(&world, bad_gateway(), |store| update(store, 8));
     world
         .run(&format!("{restore} --merge --on-conflict skip"))
-        .with(0);
+        .succeeds();
     assert!(has_title(world.store(), 8, "later") && has_title(world.store(), 9, "archived"));
 }
 
 #[test]
 fn an_update_between_the_two_requests_of_a_repetition_is_kept() {
-    let world = World::with(10);
+    let world = World::with_objects(10);
     let restore = back_up(&world, "") + " --replace --force --workers 1 --transport rest";
     import(&world, "", &[0, 1], &json!({"title": "spoilt"}));
     during_a_failed_write(&world, bad_gateway(), |_| {});
@@ -116,7 +116,7 @@ fn an_update_between_the_two_requests_of_a_repetition_is_kept() {
     });
     world
         .run(&restore)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("1 overwritten, 1 kept");
     assert!(has_title(world.store(), 0, "later"));
 }
@@ -127,7 +127,7 @@ fn a_merge_ends_well_although_other_objects_are_deleted() {
     import(&world, "", &[20, 21, 22], &json!({}));
     let store = world.store().clone();
     world.at_request(1, WRITE, move || (20..23).for_each(|at| delete(&store, at)));
-    world.run(&format!("{restore} --merge")).with(0);
+    world.run(&format!("{restore} --merge")).succeeds();
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn overwrite_keeps_its_meaning() {
         update(store, 0);
         delete(store, 1);
     });
-    world.run(&format!("{restore} --merge")).with(0);
+    world.run(&format!("{restore} --merge")).succeeds();
     assert!((0..10).all(|at| has_title(world.store(), at, "archived")));
 }
 
@@ -146,7 +146,7 @@ fn overwrite_keeps_its_meaning() {
 fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
     // The second request carries the nudges.
     for lost in [1..=1, 1..=2] {
-        let world = World::with(10);
+        let world = World::with_objects(10);
         let expected = world.store().dump("Article");
         let restore = back_up(&world, "");
         import(&world, "", &[0, 1], &json!({"title": "spoilt"}));
@@ -155,7 +155,7 @@ fn its_own_writes_with_unknown_outcomes_are_no_conflict() {
         world.sandbox.faults().add(rule);
         let ended = world
             .run(&format!("{restore} --replace --force --workers 1"))
-            .with(0);
+            .succeeds();
         ended.assert_has_words("2 overwritten, 0 kept");
         assert!(world.store().dump("Article") == expected);
         support::assert_findable(world.store(), "Article", "the replacement");
@@ -176,7 +176,7 @@ fn a_resume_brings_back_no_object_that_was_deleted_after_the_job_saw_it() {
         deleted.clone().for_each(|at| delete(world.store(), at));
         world
             .run(&restore)
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_has_words("stays deleted");
         for at in 0..30 {
             assert_eq!(
@@ -198,7 +198,7 @@ fn requests_are_small_once_another_writer_has_been_seen() {
             .run(&format!(
                 "{restore} --merge --on-conflict newer --batch-size 400"
             ))
-            .with(0);
+            .succeeds();
         world
             .writes()
             .iter()
@@ -219,7 +219,7 @@ fn an_object_that_vanishes_without_an_outage_is_named_and_not_written_again() {
 }
 
 fn vanishes_during_a_restore(flags: &str) {
-    let world = World::with(20);
+    let world = World::with_objects(20);
     world.store().add_alias("Live", "Article");
     let restore = back_up(&world, "--batch-size 10 --workers 1");
     let store = world.store().clone();
@@ -229,7 +229,9 @@ fn vanishes_during_a_restore(flags: &str) {
     });
     let flags =
         format!("--name Copy --switch-alias Live {flags} --force --batch-size 10 --workers 1");
-    let ended = world.run(&format!("{restore} {flags}")).with(3);
+    let ended = world
+        .run(&format!("{restore} {flags}"))
+        .exits(Exit::Incomplete);
     assert_eq!(world.store().count("Copy"), 19);
     assert_eq!(world.store().aliases()["Live"], "Article");
     let (_, hint) = ended
@@ -238,7 +240,7 @@ fn vanishes_during_a_restore(flags: &str) {
         .unwrap();
     assert!(hint.contains("`, and then switch the alias"), "{hint}");
     let merge = hint.split('`').next().unwrap();
-    world.run(&format!("{merge} --force")).with(0);
+    world.run(&format!("{merge} --force")).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -253,13 +255,15 @@ fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
         store.fill("Article", 20, 4, 1);
         store.advance_clock(std::time::Duration::from_hours(1));
         let world = World::over(elysiactl::sandbox::Settings::default(), store.clone());
-        world.run("col copy Article Copy").with(0);
+        world.run("col copy Article Copy").succeeds();
         let all = store.dump("Copy");
         store.put("Copy", "", all[19].id, None);
         world.at_request(1, WRITE, move || store.put("Copy", "", all[0].id, None));
 
         let flags = "--merge --on-conflict skip --force --verify --batch-size 5 --workers 1";
-        let ended = world.run(&format!("col copy Article Copy {flags}")).with(3);
+        let ended = world
+            .run(&format!("col copy Article Copy {flags}"))
+            .exits(Exit::Incomplete);
         ended.assert_has_words("1 object that another program has probably deleted");
         assert_eq!(world.store().count("Copy"), 19);
     }
@@ -288,7 +292,7 @@ fn an_object_that_a_failed_look_has_shown_stays_deleted() {
     let flags = "--merge --on-conflict newer --transport rest";
     world
         .run(&format!("{restore} {flags}"))
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("stays deleted");
     assert!(world.store().object("Article", "", id).is_none());
 }

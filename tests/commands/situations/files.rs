@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 use super::scene::id;
 
@@ -29,9 +29,9 @@ fn birds(vectorizer: &str, vector: &Value) -> World {
 #[test]
 fn some_columns_of_a_table_erase_no_others() {
     let world = birds("none", &json!([1, 0]));
-    world.run("col restore birds.json").with(0);
+    world.run("col restore birds.json").succeeds();
     let before = world.store().dump("Bird");
-    for (number, code) in [(1, 14), (2, 0)] {
+    for (number, code) in [(1, Exit::Incompatible), (2, Exit::Done)] {
         std::fs::write(
             world.at("states.csv"),
             format!("id,state\n{},ringed\n", id(number)),
@@ -39,7 +39,7 @@ fn some_columns_of_a_table_erase_no_others() {
         .unwrap();
         world
             .run("col restore states.csv --name Bird --merge --property state --force --verify")
-            .with(code);
+            .exits(code);
         assert_eq!(world.store().dump("Bird")[0], before[0]);
         assert_eq!(world.store().count("Bird"), number as usize);
     }
@@ -48,10 +48,10 @@ fn some_columns_of_a_table_erase_no_others() {
 #[test]
 fn an_edited_text_does_not_keep_its_vector_in_silence() {
     let world = birds(MODULE, &json!([1, 0]));
-    world.run("col restore birds.json").with(0);
+    world.run("col restore birds.json").succeeds();
     let archive = world
         .path()
-        .join(world.run("col backup Bird -o out").with(0).path());
+        .join(world.run("col backup Bird -o out").succeeds().path());
     std::fs::write(
         world.at("e.json"),
         std::fs::read_to_string(archive)
@@ -59,18 +59,18 @@ fn an_edited_text_does_not_keep_its_vector_in_silence() {
             .replace("wren", "rook"),
     )
     .unwrap();
-    world.run("col verify e.json --reseal").with(0);
+    world.run("col verify e.json --reseal").succeeds();
     let merge = "col restore e.json --merge --force";
     let old = world.store().dump("Bird");
     world
         .run(&format!("{merge} --dry-run"))
-        .with(0)
+        .succeeds()
         .assert_has_words("the archive was edited");
-    world.run(&format!("{merge} --revectorize")).with(0);
+    world.run(&format!("{merge} --revectorize")).succeeds();
     assert_ne!(world.store().dump("Bird")[0].vector, old[0].vector);
     world
         .run(&format!("{merge} --revectorize --skip-vectors"))
-        .with(0)
+        .succeeds()
         .assert_has_words("no vectors were computed for 1 equal object");
 }
 
@@ -78,10 +78,10 @@ fn an_edited_text_does_not_keep_its_vector_in_silence() {
 fn an_empty_collection_loses_no_vectors() {
     for vectorizer in ["none", MODULE] {
         let world = birds(vectorizer, &Value::Null);
-        world.run("col restore birds.json --skip-data").with(0);
+        world.run("col restore birds.json --skip-data").succeeds();
         let ended = world
             .run("col restore birds.json --merge --revectorize --force")
-            .with(0);
+            .succeeds();
         assert!(!ended.stderr.contains("lose their"), "{ended:#?}");
     }
 }

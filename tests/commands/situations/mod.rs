@@ -7,6 +7,7 @@ mod scene;
 
 use elysiactl::sandbox::Activity::{Cold, Frozen, Hot};
 use serde_json::json;
+use support::program::Exit;
 
 use scene::{Scene, Verb, WRITE, document, id};
 
@@ -62,10 +63,10 @@ fn inactive_tenants_are_borrowed(scene: &Scene) {
     let writes = scene.world.writes();
     scene
         .run("--dry-run")
-        .with(0)
+        .succeeds()
         .assert_has_words("tenants of `User` are activated, and deactivated afterwards: b");
     assert_eq!(scene.world.writes(), writes);
-    scene.run("--verify").with(0);
+    scene.run("--verify").succeeds();
     scene.assert_complete();
     assert_eq!(scene.states_of_b(), [Cold, Cold]);
 }
@@ -75,7 +76,7 @@ fn a_cancellation_gives_tenants_back(scene: &Scene) {
     scene.set_b(Cold);
     let job = scene.kill("", 1, SET_USERS);
     assert_eq!(scene.states_of_b()[1], Hot);
-    scene.world.run(&format!("jobs cancel {job}")).with(0);
+    scene.world.run(&format!("jobs cancel {job}")).succeeds();
     assert_eq!(scene.states_of_b(), [Cold, Cold]);
 }
 
@@ -88,11 +89,15 @@ fn a_tenant_that_others_write_to_stays_active(scene: &Scene) {
     if scene.target == "Doc" {
         scene.put("Doc", "b", 9, &document("later"));
     }
-    let code = if scene.verb == Verb::Replace { 3 } else { 0 };
+    let code = if scene.verb == Verb::Replace {
+        Exit::Incomplete
+    } else {
+        Exit::Done
+    };
     scene
         .world
         .run(&format!("jobs resume {job}"))
-        .with(code)
+        .exits(code)
         .assert_has_words("tenants of `User` stay active");
     assert_eq!(scene.states_of_b(), states);
 }
@@ -103,11 +108,11 @@ fn an_offloaded_tenant_is_refused_by_the_plan(scene: &Scene) {
     for flags in ["--dry-run", ""] {
         scene
             .run(flags)
-            .with(7)
+            .exits(Exit::TargetRefused)
             .assert_has_words("`b` of `User` is offloaded");
     }
     assert_eq!(scene.world.writes(), writes);
-    scene.run("--tenant a").with(0);
+    scene.run("--tenant a").succeeds();
 }
 
 fn a_deleted_tenant_stops_no_other(scene: &Scene) {
@@ -119,7 +124,7 @@ fn a_deleted_tenant_stops_no_other(scene: &Scene) {
         .at_request(1, WRITE, move || store.remove_tenant("Doc", "a"));
     scene
         .run("--verify")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("tenants that were deleted during the job: a");
     assert_eq!(scene.store().dump("Doc"), scene.expected[3..]);
     assert!(!scene.store().tenants("Doc").contains_key("a"));
@@ -142,7 +147,7 @@ fn a_foreign_alias_protects_the_target(scene: &Scene) {
             scene
                 .world
                 .run(&line)
-                .with(8)
+                .exits(Exit::Mismatch)
                 .assert_has_words("point the alias");
         }
         assert_eq!(scene.store().dump("Next"), before);
@@ -150,7 +155,7 @@ fn a_foreign_alias_protects_the_target(scene: &Scene) {
     scene
         .world
         .run(&format!("jobs cancel {job}"))
-        .with(0)
+        .succeeds()
         .assert_has_words("--merge --on-conflict skip");
 }
 
@@ -158,7 +163,7 @@ fn an_older_alias_is_no_obstacle(scene: &Scene) {
     scene.spoil();
     scene.store().add_alias("Live", scene.target);
     scene.kill("--batch-size 2", 2, WRITE);
-    scene.run("--resume").with(0);
+    scene.run("--resume").succeeds();
     scene.assert_complete();
 }
 
@@ -167,9 +172,9 @@ fn a_mistyped_alias_names_the_right_one(scene: &Scene) {
     let warning = "`Live` still leads to `Kept`";
     scene
         .run("--switch-alias Liev --dry-run")
-        .with(0)
+        .succeeds()
         .assert_has_words(warning);
-    let ended = scene.run("--switch-alias Liev").with(0);
+    let ended = scene.run("--switch-alias Liev").succeeds();
     assert!(
         ended
             .stderr
@@ -182,12 +187,12 @@ fn a_mistyped_alias_names_the_right_one(scene: &Scene) {
 }
 
 fn a_deleted_target_means_a_new_job(scene: &Scene) {
-    scene.run("--resume").with(0);
+    scene.run("--resume").succeeds();
     scene
         .world
         .run(&format!("col rm {} --force", scene.target))
-        .with(0);
-    scene.run("--resume").with(0);
+        .succeeds();
+    scene.run("--resume").succeeds();
     scene.assert_complete();
 }
 
@@ -199,15 +204,15 @@ fn an_added_property_is_no_obstacle(scene: &Scene) {
         scene.store().put("Doc", "b", id(3), None);
         scene
             .run(&format!("--on-conflict {policy} --verify"))
-            .with(0);
+            .succeeds();
         assert_eq!(scene.store().count("Doc"), 6);
     }
-    scene.run("").with(14);
+    scene.run("").exits(Exit::Incompatible);
     if scene.verb == Verb::MergingCopy {
         scene.put("Kept", "a", 1, &document("newer"));
         scene
             .run("--on-conflict newer")
-            .with(3)
+            .exits(Exit::Incomplete)
             .assert_has_words("would lose the value");
     }
     assert!(scene.properties("a", 1).contains("calm"));
@@ -216,8 +221,12 @@ fn an_added_property_is_no_obstacle(scene: &Scene) {
 fn an_omitted_reference_is_kept(scene: &Scene) {
     scene.put("Doc", "a", 1, &json!({"title": "first"}));
     scene.put("Doc", "b", 1, &document("later"));
-    scene.run("--on-conflict skip --verify").with(3);
-    let ended = scene.run("--on-conflict newer --verify").with(3);
+    scene
+        .run("--on-conflict skip --verify")
+        .exits(Exit::Incomplete);
+    let ended = scene
+        .run("--on-conflict newer --verify")
+        .exits(Exit::Incomplete);
     ended.assert_has_words("1 object without some references");
     assert!(!scene.properties("a", 1).contains("beacon"));
     let printed = ended
@@ -228,7 +237,7 @@ fn an_omitted_reference_is_kept(scene: &Scene) {
     scene
         .world
         .run(&(shlex::split(printed).unwrap()[1..].join(" ") + " --force"))
-        .with(0);
+        .succeeds();
     assert!(
         scene.properties("a", 1).contains("beacon") && scene.properties("b", 1).contains("later")
     );
@@ -240,7 +249,7 @@ fn a_reference_that_is_omitted_during_the_job_is_kept(scene: &Scene) {
     scene.put("Doc", "b", 1, &json!({"title": "first"}));
     scene
         .run("--resume")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("not overwritten: 1 object");
     assert!(!scene.properties("b", 1).contains("beacon"));
 }
@@ -248,10 +257,10 @@ fn a_reference_that_is_omitted_during_the_job_is_kept(scene: &Scene) {
 fn references_that_a_cancelled_job_owes_are_a_loss(scene: &Scene) {
     scene.spoil();
     let job = scene.kill("--on-conflict skip", 1, WRITE);
-    scene.world.run(&format!("jobs cancel {job}")).with(0);
+    scene.world.run(&format!("jobs cancel {job}")).succeeds();
     scene
         .run("--on-conflict skip")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("without some of its references");
 }
 
@@ -261,19 +270,19 @@ fn some_properties_erase_no_others(scene: &Scene) {
     for flags in ["--property title --dry-run", "--property title"] {
         scene
             .run(flags)
-            .with(14)
+            .exits(Exit::Incompatible)
             .assert_has_words("would lose properties");
     }
     assert_eq!(scene.store().dump("Doc"), before);
     scene
         .run(&format!("--property title --ids {} --verify", id(3)))
-        .with(0);
+        .succeeds();
     assert_eq!(scene.store().count("Doc"), 6);
 }
 
 fn an_empty_selection_is_verified(scene: &Scene) {
     scene.set_b(Cold);
-    scene.run(r#"--where title="none" --verify"#).with(0);
+    scene.run(r#"--where title="none" --verify"#).succeeds();
     assert_eq!(scene.store().count("Next"), 0);
     assert_eq!(scene.states_of_b(), [Cold, Cold]);
 }
@@ -284,7 +293,7 @@ fn a_job_restarts_before_its_first_write(scene: &Scene) {
         1,
         ("POST", &format!("/v1/schema/{}/tenants", scene.target)),
     );
-    scene.run("--restart").with(0);
+    scene.run("--restart").succeeds();
     scene.assert_complete();
 }
 
@@ -295,7 +304,7 @@ fn a_job_resumes_in_empty_tenants(scene: &Scene) {
     scene.store().set_activity("Doc", "a", Cold);
     scene.set_b(Cold);
     let job = scene.kill("", 1, WRITE);
-    scene.world.run(&format!("jobs resume {job}")).with(0);
+    scene.world.run(&format!("jobs resume {job}")).succeeds();
     scene.assert_complete();
     assert!(scene.store().tenants("Doc").values().all(|it| *it == Cold));
 }
@@ -316,7 +325,7 @@ fn a_refused_reference_costs_no_other(scene: &Scene) {
         &json!({"by": [kept, deleted], "for": [kept, deleted]}),
     );
     scene.store().put("User", "a", id(101), None);
-    scene.run("").with(0);
+    scene.run("").succeeds();
     assert_eq!(scene.properties("a", 4).matches("beacon").count(), 2);
 }
 
@@ -327,7 +336,7 @@ fn a_job_restarts_after_it_has_deactivated_its_tenants(scene: &Scene) {
     }
     world
         .run("col backup Doc -o cold --activate-tenants")
-        .with(0);
+        .succeeds();
     let restore = "col restore --from cold --latest Doc --name Next --force --restart";
     world.run_killed(
         restore,
@@ -336,7 +345,7 @@ fn a_job_restarts_after_it_has_deactivated_its_tenants(scene: &Scene) {
         support::program::Moment::After,
     );
     assert_eq!(scene.store().tenants("Next"), scene.store().tenants("Doc"));
-    world.run(restore).with(0);
+    world.run(restore).succeeds();
     scene.assert_complete();
 }
 
@@ -346,7 +355,7 @@ fn a_property_that_appears_during_the_job_is_kept(scene: &Scene) {
     scene.put("Doc", "b", 2, &json!({"title": "later", "mood": "fine"}));
     scene
         .run("--resume")
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("changed after the comparison");
     assert!(scene.properties("b", 2).contains("fine"));
 }

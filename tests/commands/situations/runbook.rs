@@ -5,25 +5,28 @@ use std::time::Duration;
 use elysiactl::sandbox::{Activity, Fault, Object, Rule, Store, When, sample_definition};
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 use super::scene::{Scene, Verb, WRITE, document};
 
 const RUNBOOK: &str = "col restore --from all --all --verify --resume";
 
 fn back_up_and_lose(world: &World) {
-    world.run("col backup --all -o all").with(0);
+    world.run("col backup --all -o all").succeeds();
     world.store().restore(&Store::new().snapshot());
 }
 
 #[test]
 fn another_tokenization_is_the_decision_of_the_operator() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     back_up_and_lose(&world);
     let mut definition = sample_definition("Article");
     definition["properties"][0]["tokenization"] = "field".into();
     world.store().create(&definition).unwrap();
-    world.run(RUNBOOK).with(14).assert_has_words("tokenization");
+    world
+        .run(RUNBOOK)
+        .exits(Exit::Incompatible)
+        .assert_has_words("tokenization");
     assert_eq!(world.store().count("Article"), 0);
 }
 
@@ -39,7 +42,7 @@ fn a_missing_training_is_named() {
     world.store().create(&definition).unwrap();
     world
         .run(RUNBOOK)
-        .with(0)
+        .succeeds()
         .assert_has_words("not compressed as in the archive");
 }
 
@@ -52,7 +55,7 @@ fn references_into_a_deleted_tenant_are_left_out() {
     scene
         .world
         .run(RUNBOOK)
-        .with(0)
+        .succeeds()
         .assert_has_words("left out in 3 objects");
     assert_eq!(scene.store().dump("Doc")[..3], scene.expected[..3]);
     assert_eq!(scene.store().aliases()["Live"], "Doc");
@@ -66,29 +69,29 @@ fn references_into_a_tenant_that_the_backup_has_skipped_are_a_loss() {
     scene
         .world
         .run("col backup --all -o all --skip-inactive")
-        .with(0);
+        .succeeds();
     scene.store().restore(&Store::new().snapshot());
     scene
         .world
         .run(RUNBOOK)
-        .with(3)
+        .exits(Exit::Incomplete)
         .assert_has_words("references not written");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_collection_with_the_name_of_an_alias_is_refused_at_once() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world.store().add_alias("Live", "Article");
     back_up_and_lose(&world);
     let store = world.store().clone();
     world.at_request(1, WRITE, move || store.fill("Live", 1, 4, 1));
     world
         .run(&format!("{RUNBOOK} --retry-for 5s"))
-        .with(7)
+        .exits(Exit::TargetRefused)
         .assert_has_words("col rm Live");
-    world.run("col rm Live --force").with(0);
-    world.run(RUNBOOK).with(0);
+    world.run("col rm Live --force").succeeds();
+    world.run(RUNBOOK).succeeds();
     assert_eq!(world.store().aliases()["Live"], "Article");
 }
 
@@ -97,18 +100,18 @@ fn a_collection_with_the_name_of_an_alias_is_refused_at_once() {
 fn a_restored_collection_with_tenants_may_grow() {
     let scene = Scene::new(Verb::Copy);
     back_up_and_lose(&scene.world);
-    scene.world.run(RUNBOOK).with(0);
+    scene.world.run(RUNBOOK).succeeds();
     scene.put("Doc", "a", 9, &document("later"));
     scene
         .world
         .run(RUNBOOK)
-        .with(0)
+        .succeeds()
         .assert_has_words("has already restored `Doc`");
 }
 
 #[test]
 fn a_rate_limit_does_not_bring_deleted_objects_back() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     back_up_and_lose(&world);
     let store = world.store().clone();
     world.at_request(3, WRITE, move || {
@@ -118,7 +121,7 @@ fn a_rate_limit_does_not_bring_deleted_objects_back() {
         .run(&format!(
             "{RUNBOOK} --rate 1000/s --batch-size 10 --workers 1"
         ))
-        .with(3);
+        .exits(Exit::Incomplete);
     assert_eq!(world.store().count("Article"), 29);
 }
 
@@ -134,55 +137,64 @@ const UNVERIFIED: &str = "col restore --from all --all --resume";
 
 #[test]
 fn a_later_verify_excuses_only_the_writes_after_the_restore() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     back_up_and_lose(&world);
-    world.run(UNVERIFIED).with(0);
+    world.run(UNVERIFIED).succeeds();
     world
         .run(RUNBOOK)
-        .with(0)
+        .succeeds()
         .assert_has_words("compared `Article` with 3 archived objects");
     let store = world.store();
     let id = store.dump("Article")[2].id;
     let mut object = Object::clone(&store.object("Article", "", id).unwrap());
     object.properties = json!({"title": "other"}).to_string().into();
     store.put("Article", "", id, Some(object.clone()));
-    world.run(RUNBOOK).with(7).assert_has_words(&id.to_string());
+    world
+        .run(RUNBOOK)
+        .exits(Exit::TargetRefused)
+        .assert_has_words(&id.to_string());
     object.updated += 3_600_000;
     store.put("Article", "", id, Some(object));
     world
         .run(RUNBOOK)
-        .with(0)
+        .succeeds()
         .assert_has_words("objects changed after the restore: 1");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_later_verify_is_incomplete_for_tenants_that_nobody_has_compared() {
-    for (first, code) in [(UNVERIFIED, 3), (RUNBOOK, 0)] {
+    for (first, code) in [(UNVERIFIED, Exit::Incomplete), (RUNBOOK, Exit::Done)] {
         for has_holder in [false, true] {
             let scene = Scene::new(Verb::Copy);
             let world = &scene.world;
             scene.set_b(super::Cold);
             world
                 .run("col backup --all -o all --activate-tenants")
-                .with(0);
+                .succeeds();
             if has_holder {
-                world.run("col backup --all -o all --skip-inactive").with(0);
+                world
+                    .run("col backup --all -o all --skip-inactive")
+                    .succeeds();
             }
             scene.store().restore(&Store::new().snapshot());
-            world.run(first).with(0);
-            let ended = world.run(RUNBOOK).with(code);
+            world.run(first).succeeds();
+            let ended = world.run(RUNBOOK).exits(code);
             assert_eq!(
                 ended.stderr.contains("`Doc` is not wholly verified"),
-                code == 3
+                code == Exit::Incomplete
             );
-            if code == 3 {
-                let merged = merge_as_printed(world, &ended).with(if has_holder { 3 } else { 0 });
+            if code == Exit::Incomplete {
+                let merged = merge_as_printed(world, &ended).exits(if has_holder {
+                    Exit::Incomplete
+                } else {
+                    Exit::Done
+                });
                 if has_holder {
-                    world.run(RUNBOOK).with(3);
-                    merge_as_printed(world, &merged).with(0);
+                    world.run(RUNBOOK).exits(Exit::Incomplete);
+                    merge_as_printed(world, &merged).succeeds();
                 }
-                world.run(RUNBOOK).with(0);
+                world.run(RUNBOOK).succeeds();
             }
         }
     }
@@ -191,7 +203,7 @@ fn a_later_verify_is_incomplete_for_tenants_that_nobody_has_compared() {
 #[test]
 #[ignore = "thorough"]
 fn after_a_signal_a_restore_finishes_its_request_and_creates_no_further_collection() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     world.store().fill("Author", 3, 4, 2);
     back_up_and_lose(&world);
     let delay = Fault::Stall(Some(Duration::from_secs(3)));
@@ -202,35 +214,35 @@ fn after_a_signal_a_restore_finishes_its_request_and_creates_no_further_collecti
     let running = world.start(&format!("{RUNBOOK} --grace 5m"));
     world.wait_until_struck(rule);
     running.signal(Signal::INT);
-    let ended = running.wait().with(4);
+    let ended = running.wait().exits(Exit::Interrupted);
     assert!(!ended.stderr.contains("--grace"), "{ended:#?}");
     assert_eq!(world.store().collections(), ["Article"]);
     let cancel = format!("jobs cancel {} --force", world.unfinished().unwrap());
     world
         .run(&cancel)
-        .with(0)
+        .succeeds()
         .assert_has_words("col check Article --url");
 }
 
 #[test]
 fn a_verified_merge_settles_the_only_collection() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     back_up_and_lose(&world);
     world.store().fill("Article", 1, 4, 2);
-    let refused = world.run(RUNBOOK).with(7);
+    let refused = world.run(RUNBOOK).exits(Exit::TargetRefused);
     assert!(!refused.stderr.contains("--exclude"), "{refused:#?}");
     world
         .run("col restore --latest --from all --merge --force")
-        .with(0);
-    world.run(RUNBOOK).with(7);
-    merge_as_printed(&world, &refused).with(0);
+        .succeeds();
+    world.run(RUNBOOK).exits(Exit::TargetRefused);
+    merge_as_printed(&world, &refused).succeeds();
     world
         .run(RUNBOOK)
-        .with(0)
+        .succeeds()
         .assert_has_words("has already restored `Article`");
     let store = world.store();
     store.put("Article", "", store.dump("Article")[3].id, None);
-    world.run(RUNBOOK).with(7);
+    world.run(RUNBOOK).exits(Exit::TargetRefused);
 }
 
 #[test]
@@ -260,13 +272,15 @@ fn assert_inactive_collection_is_recognised(flags: &str) {
     create(3);
     world
         .run("col backup --all -o all --activate-tenants")
-        .with(0);
+        .succeeds();
     store.restore(&Store::new().snapshot());
-    world.run(&format!("{UNVERIFIED} {flags}")).with(0);
-    merge_as_printed(&world, &world.run(runbook).with(3)).with(0);
-    let planned = world.run(&format!("{runbook} --dry-run")).with(7);
+    world.run(&format!("{UNVERIFIED} {flags}")).succeeds();
+    merge_as_printed(&world, &world.run(runbook).exits(Exit::Incomplete)).succeeds();
+    let planned = world
+        .run(&format!("{runbook} --dry-run"))
+        .exits(Exit::TargetRefused);
     planned.assert_has_words("only the command itself can tell");
-    let repeated = world.run(runbook).with(0);
+    let repeated = world.run(runbook).succeeds();
     assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
 
     let activation = ("PUT", "/v1/schema/Doc/tenants");
@@ -277,10 +291,10 @@ fn assert_inactive_collection_is_recognised(flags: &str) {
         .next()
         .unwrap();
     let job = job.rsplit(' ').next().unwrap();
-    world.run(&format!("jobs cancel {job} {flags}")).with(0);
+    world.run(&format!("jobs cancel {job} {flags}")).succeeds();
     assert_eq!(store.tenants("Doc")["a"], Activity::Cold);
 
     store.restore(&Store::new().snapshot());
     create(0);
-    world.run(runbook).with(7);
+    world.run(runbook).exits(Exit::TargetRefused);
 }

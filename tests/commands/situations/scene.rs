@@ -70,7 +70,7 @@ impl Scene {
             let archive = scene
                 .world
                 .run("col backup Doc -o out --workers 1")
-                .with(0)
+                .succeeds()
                 .path();
             format!("col restore {}", archive.display())
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Fault, Object, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
 use support::post;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 const MOVE: &str = "col copy Bed Copy --block-writes --switch-alias Live --drain 1ms --verify";
@@ -56,7 +56,7 @@ fn set_vector(world: &World, vector: Option<[f32; 4]>) {
 }
 
 fn restore(world: &World) -> String {
-    let archive = world.run("col backup Bed -o out").with(0).path();
+    let archive = world.run("col backup Bed -o out").succeeds().path();
     format!("col restore {} --name Copy --resume", archive.display())
 }
 
@@ -77,7 +77,7 @@ fn centroids_are_copied_and_indexed_after_a_lost_reply() {
             .sandbox
             .faults()
             .add(Rule::new(PUT.0, PUT.1, When::Nth(1..=1), Fault::ResetAfter));
-        world.run(words).with(0);
+        world.run(words).succeeds();
         assert_copied(&world);
     }
 }
@@ -94,7 +94,7 @@ fn centroids_are_restored_after_two_kills() {
                 None
             );
         }
-        world.run(&words).with(0);
+        world.run(&words).succeeds();
         assert_copied(&world);
     }
 }
@@ -102,11 +102,11 @@ fn centroids_are_restored_after_two_kills() {
 #[test]
 fn a_merge_that_keeps_existing_objects_copies_centroids() {
     let world = garden();
-    world.run("col copy Bed Copy").with(0);
+    world.run("col copy Bed Copy").succeeds();
     add_bed(&world, 2);
     world
         .run("col copy Bed Copy --merge --force --on-conflict skip")
-        .with(0);
+        .succeeds();
     assert_copied(&world);
 }
 
@@ -115,10 +115,10 @@ fn a_merge_that_keeps_existing_objects_copies_centroids() {
 fn a_sync_that_is_killed_around_a_centroid_continues() {
     for moment in [Moment::Before, Moment::After] {
         let world = garden();
-        world.run(SYNC).with(0);
+        world.run(SYNC).succeeds();
         add_bed(&world, 2);
         assert_eq!(world.run_killed(SYNC, 2, PUT, moment).code, None);
-        world.run(SYNC).with(0);
+        world.run(SYNC).succeeds();
         assert_copied(&world);
     }
 }
@@ -129,7 +129,7 @@ fn verify_fails_if_the_target_stores_something_else() {
     for words in [MOVE, SYNC] {
         let world = garden();
         set_vector(&world, Some([9.0; 4]));
-        let ended = world.run(words).with(13);
+        let ended = world.run(words).exits(Exit::Difference);
         ended.assert_has("other contents than were written");
         assert!(!ended.stderr.contains("since the cut-over"), "{ended:#?}");
         assert_eq!(world.store().aliases()["Live"], "Bed");
@@ -151,7 +151,9 @@ fn verify_accepts_a_computed_vector_only_where_the_original_has_none() {
             let world = garden();
             set_vector(&world, vector);
             let words = words.map_or_else(|| restore(&world) + " --verify", str::to_owned);
-            world.run(&format!("{words} --revectorize")).with(code);
+            world
+                .run(&format!("{words} --revectorize"))
+                .exits_with_code(code);
         }
     }
 }

@@ -39,7 +39,7 @@ fn kill_at_every_request(sites: &Sites, what: &str) {
     copy_folder(&state, &saved);
 
     let before = sites.standby.sandbox.requests().len();
-    sites.sync(FLAGS).with(0);
+    sites.sync(FLAGS).succeeds();
     let log = sites.standby.sandbox.requests().split_off(before);
     let requests = log.len() as u64;
     let batches = (1..)
@@ -104,7 +104,7 @@ fn a_later_sync_survives_a_kill() {
     let sites = Sites::synced(12, &["a", "b", "c"]);
     let source = sites.source.store();
     source.set_activity("Article", "b", Activity::Cold);
-    sites.sync(FLAGS).with(0);
+    sites.sync(FLAGS).succeeds();
     add_property(&sites.source, "rank");
     source.remove_tenant("Article", "c");
     source.add_tenant("Article", "d", Activity::Hot);

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Object};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::sync::sites::{Sites, add_property, create, delete, drop_collection, update};
 
@@ -29,7 +29,7 @@ fn a_restored_source_does_not_roll_its_standby_back() {
         let sites = Sites::synced(20, tenants);
         let last_night = sites.source.store().snapshot();
         retitle(&sites.source, 0..8, "today");
-        sites.sync("").with(0);
+        sites.sync("").succeeds();
         if is_physical {
             sites.source.store().restore(&last_night);
         } else {
@@ -37,10 +37,10 @@ fn a_restored_source_does_not_roll_its_standby_back() {
             create(sites.source.store(), 20, tenants);
         }
         for flags in ["--dry-run", "", ""] {
-            sites.sync_without_writes(flags, 15, "delete or overwrite 8 of 20");
+            sites.sync_without_writes(flags, Exit::Declined, "delete or overwrite 8 of 20");
         }
         assert_eq!(sites.standby.unfinished(), None);
-        sites.sync("--max-deletes 8").with(0);
+        sites.sync("--max-deletes 8").succeeds();
         sites.assert_equal("Article", "");
     }
 }
@@ -56,9 +56,9 @@ fn an_import_of_all_objects_is_followed_and_its_undoing_is_not() {
         (stored.created, stored.updated) = (stored.updated + 60_000, stored.updated + 60_000);
         source.put("Article", "a", object.id, Some(stored));
     }
-    sites.sync("").with(0);
+    sites.sync("").succeeds();
     source.fill("Article", 6, 4, 1);
-    sites.sync_without_writes("", 15, "overwrite 6 of 6");
+    sites.sync_without_writes("", Exit::Declined, "overwrite 6 of 6");
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn a_resumed_sync_with_a_new_collection_leaves_promoted_standbys_alone() {
         let sites = Sites::empty();
         sites.source.store().fill("Author", 4, 4, 1);
         let words = sites.words("A*", "--batch-size 4 --workers 1");
-        sites.standby.run(&words).with(0);
+        sites.standby.run(&words).succeeds();
         create(sites.source.store(), 12, &[]);
         sites.standby.run_killed(&words, 2, BATCH, Moment::Before);
         match promoted {
@@ -80,7 +80,7 @@ fn a_resumed_sync_with_a_new_collection_leaves_promoted_standbys_alone() {
         sites
             .standby
             .run(&words)
-            .with(8)
+            .exits(Exit::Mismatch)
             .assert_has("is no longer a standby");
         assert_eq!(sites.standby.writes(), before);
     }
@@ -102,7 +102,7 @@ fn a_tenant_is_not_deleted_in_a_collection_that_has_replaced_the_standby() {
             }
             standby.fill("Article", 6, 4, 9);
         });
-    sites.sync("--max-deletes 100%").with(8);
+    sites.sync("--max-deletes 100%").exits(Exit::Mismatch);
     assert_eq!(sites.standby.store().count("Article"), 6);
 }
 
@@ -117,23 +117,27 @@ fn a_failback_stops_at_the_writes_that_never_reached_the_standby() {
     );
     sites.source.store().fill("Article", 1, 4, 7);
     retitle(&sites.standby, 10..30, "promoted");
-    sites.sync("").with(8);
+    sites.sync("").exits(Exit::Mismatch);
     let run = |flags| sites.standby.run(&back(&sites, flags));
-    run("--sync --moved").with(8).assert_has("--adopt");
+    run("--sync --moved")
+        .exits(Exit::Mismatch)
+        .assert_has("--adopt");
     run("--sync --adopt")
-        .with(15)
+        .exits(Exit::Declined)
         .assert_has("overwrite 3 of 40");
     assert_eq!(sites.source.writes(), [""; 0]);
-    run("--sync --adopt --max-deletes 3").with(0);
+    run("--sync --adopt --max-deletes 3").succeeds();
     sites.assert_equal("Article", "");
 
     // A planned switch loses nothing.
     sites.pass_time();
     retitle(&sites.source, 0..20, "home again");
-    sites.sync("--adopt").with(0);
+    sites.sync("--adopt").succeeds();
     sites.assert_equal("Article", "");
     retitle(&sites.standby, 0..1, "promoted again");
-    sites.sync("--adopt --max-deletes 100%").with(8);
+    sites
+        .sync("--adopt --max-deletes 100%")
+        .exits(Exit::Mismatch);
 }
 
 #[test]
@@ -145,7 +149,7 @@ fn an_interrupted_sync_does_not_block_the_way_back() {
         .standby
         .run_killed(&sites.words("Article", ""), 1, BATCH, Moment::Before);
     drop_collection(&sites.source, "Article");
-    let ended = sites.standby.run(&back(&sites, "--sync")).with(0);
+    let ended = sites.standby.run(&back(&sites, "--sync")).succeeds();
     ended.assert_has("after the last complete sync");
     sites.assert_equal("Article", "");
     assert_eq!(sites.standby.unfinished(), None);
@@ -163,21 +167,25 @@ fn a_standby_without_its_record_is_adopted_after_a_comparison() {
     let flags = "--activate-tenants --state-dir other";
     sites.sync_without_writes(
         &format!("{flags} --adopt --dry-run"),
-        0,
+        Exit::Done,
         "objects to compare",
     );
-    sites.sync_without_writes("--skip-inactive --state-dir other --adopt", 8, "tenant `b`");
+    sites.sync_without_writes(
+        "--skip-inactive --state-dir other --adopt",
+        Exit::Mismatch,
+        "tenant `b`",
+    );
     sites
         .sync(&format!("{flags} --adopt"))
-        .with(0)
+        .succeeds()
         .assert_has("2 objects copied");
-    sites.sync(flags).with(0).assert_has("0 objects copied");
+    sites.sync(flags).succeeds().assert_has("0 objects copied");
     sites.assert_equal("Article", "");
 
     retitle(&sites.standby, 0..1, "mine");
     sites
         .sync("--activate-tenants --state-dir third --adopt")
-        .with(15);
+        .exits(Exit::Declined);
     let records = std::fs::read_dir(sites.standby.at("third/standbys"));
     assert_eq!(records.unwrap().count(), 0);
 }

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Dumped};
 use serde_json::json;
-use support::program::Moment;
+use support::program::{Exit, Moment};
 use support::sample;
 
 use crate::sync::sites::{PASSED, Sites, add_property, create, delete, drop_collection, update};
@@ -123,13 +123,13 @@ impl History {
             .store()
             .add_tenant("Article", "z", Activity::Hot);
         sites.source.store().fill("Article", 5, 4, 99);
-        sites.sync(FLAGS).with(0);
+        sites.sync(FLAGS).succeeds();
 
         let standby = sites.standby.store();
         let objects = standby.dump("Article");
         let object = &objects[history.random.usize(..objects.len())];
         update(standby, object, &json!({"title": "promoted"}), 1);
-        sites.sync(FLAGS).with(8);
+        sites.sync(FLAGS).exits(Exit::Mismatch);
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Object, ObjectFault, Settings, sample_definition, sample_id};
 use serde_json::json;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 use crate::sync::sites::{Sites, add_property, delete, drop_collection, update};
 
@@ -29,7 +29,7 @@ fn tenants_come_sleep_and_go_during_a_copy_and_a_first_sync() {
         source.add_tenant("Article", "new", Activity::Hot);
         add_property(&sites.source, "rank");
         sites.standby.sandbox.faults().release();
-        running.wait().with(0).assert_has("1 tenant created");
+        running.wait().succeeds().assert_has("1 tenant created");
         assert!(source.dump("Article") == sites.standby.store().dump("Article"));
         assert_eq!(source.tenants("Article")["g"], Activity::Cold);
     }
@@ -50,7 +50,7 @@ fn a_copy_that_cannot_read_a_tenant_any_more_is_no_success() {
             "Article",
             "--skip-inactive --batch-size 2 --workers 1",
         ))
-        .with(3);
+        .exits(Exit::Incomplete);
 }
 
 #[test]
@@ -68,7 +68,9 @@ fn a_sync_survives_the_loss_of_one_tenant_after_the_other() {
                 _ => source.set_activity("Article", tenant, Activity::Cold),
             });
     }
-    sites.sync(&format!("{SLOWLY} --max-deletes 100%")).with(0);
+    sites
+        .sync(&format!("{SLOWLY} --max-deletes 100%"))
+        .succeeds();
     sites.assert_equal("Article", "");
 }
 
@@ -83,7 +85,7 @@ fn a_tenant_that_the_key_no_longer_sees_stays() {
     sites.source = World::over(settings, sites.source.store().clone());
     sites.sync_without_writes(
         "--transport rest --tenant * --moved --max-deletes 100%",
-        3,
+        Exit::Incomplete,
         "may not see in the source: b",
     );
 }
@@ -91,13 +93,13 @@ fn a_tenant_that_the_key_no_longer_sees_stays() {
 #[test]
 #[ignore = "thorough"]
 fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
-    for (is_standby, code) in [(true, 0), (false, 3)] {
+    for (is_standby, code) in [(true, Exit::Done), (false, Exit::Incomplete)] {
         let sites = Sites::with(4, &[]);
         let source = sites.source.store();
         let words = sites.words("A*", SLOWLY);
         source.fill("Author", 4, 4, 1);
         if is_standby {
-            sites.standby.run(&words).with(0);
+            sites.standby.run(&words).succeeds();
         }
         for name in ["Article", "Author"] {
             source.fill(name, 12, 4, 2);
@@ -107,7 +109,7 @@ fn a_matched_collection_that_is_deleted_does_not_stop_the_others() {
         sites.standby.sandbox.faults().release();
         running
             .wait()
-            .with(code)
+            .exits(code)
             .assert_has("`Author`: the source was deleted");
         sites.assert_equal("Article", "");
         assert_eq!(sites.standby.unfinished(), None);
@@ -121,10 +123,10 @@ fn a_few_deletions_in_a_small_collection_pass_the_default_limit() {
     let source = sites.source.store();
     let objects = sites.source.store().dump("Article");
     delete(source, &objects[0]);
-    sites.sync("--max-deletes 10%").with(15);
-    sites.sync("").with(0);
+    sites.sync("--max-deletes 10%").exits(Exit::Declined);
+    sites.sync("").succeeds();
     objects[1..5].iter().for_each(|it| delete(source, it));
-    sites.sync("").with(15);
+    sites.sync("").exits(Exit::Declined);
 }
 
 #[test]
@@ -157,11 +159,11 @@ fn expired_objects_do_not_count_as_deletions() {
         let objects = source.dump("Article");
         let seen = json!({"seen": jiff::Timestamp::now().strftime("%FT%TZ").to_string()});
         objects.iter().for_each(|it| update(source, it, &seen, 0));
-        sites.sync("").with(0);
+        sites.sync("").succeeds();
         objects[..4].iter().for_each(|it| delete(source, it));
-        sites.sync_without_writes("", 15, "would delete 4 of 6");
+        sites.sync_without_writes("", Exit::Declined, "would delete 4 of 6");
         source.advance_clock(Duration::from_hours(3));
-        sites.sync("").with(0).assert_has("6 deleted");
+        sites.sync("").succeeds().assert_has("6 deleted");
     }
 }
 
@@ -175,7 +177,7 @@ fn a_sample_finds_changes_without_new_times() {
     }
     sites
         .sync("")
-        .with(0)
+        .succeeds()
         .assert_has("without a new update time");
     sites.assert_equal("Article", "");
 }
@@ -188,14 +190,14 @@ fn an_alias_moves_between_standbys_and_is_not_taken_from_others() {
     let standby = sites.standby.store();
     let words = sites.words("A*", "");
     source.add_alias("Live", "Article");
-    sites.standby.run(&words).with(0);
+    sites.standby.run(&words).succeeds();
     source.fill("ArticleNext", 2, 4, 1);
     source.add_alias("Live", "ArticleNext");
-    sites.standby.run(&words).with(0);
+    sites.standby.run(&words).succeeds();
     assert_eq!(standby.aliases()["Live"], "ArticleNext");
     standby.fill("Other", 1, 4, 1);
     standby.add_alias("Live", "Other");
-    sites.standby.run(&words).with(3);
+    sites.standby.run(&words).exits(Exit::Incomplete);
     assert_eq!(standby.aliases()["Live"], "Other");
 }
 
@@ -220,14 +222,14 @@ fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
     source.put("Article", "a", id(0), None);
     sites.pass_time();
 
-    sites.source.run("col backup --all -o out").with(0);
+    sites.source.run("col backup --all -o out").succeeds();
     let sync = sites.words("A*", "");
     let drill = format!("backups drill --from {}", sites.source.at("out"));
     for words in [&drill, &sync, &sync] {
         sites
             .standby
             .run(words)
-            .with(0)
+            .succeeds()
             .assert_has("references to missing objects");
     }
     assert!(
@@ -238,15 +240,18 @@ fn a_reference_to_a_deleted_object_fails_no_sync_and_no_drill() {
 
     // The source has it again, and the standby does not.
     source.put("Article", "a", id(0), Some(deleted));
-    sites.standby.run(&sites.words("Annotation", "")).with(3);
-    sites.standby.run(&sync).with(0);
+    sites
+        .standby
+        .run(&sites.words("Annotation", ""))
+        .exits(Exit::Incomplete);
+    sites.standby.run(&sync).succeeds();
     sites.assert_equal("Annotation", "");
     sites
         .standby
         .sandbox
         .faults()
         .fail_object(id(1), ObjectFault::Says("not this one"));
-    sites.standby.run(&drill).with(13);
+    sites.standby.run(&drill).exits(Exit::Difference);
 }
 
 #[test]
@@ -270,7 +275,7 @@ fn a_copy_that_has_deactivated_all_its_tenants_is_resumed() {
                 Moment::After,
             );
         }
-        sites.standby.run(&words).with(0);
+        sites.standby.run(&words).succeeds();
         sites.assert_equal("Article", flags);
     }
 }
@@ -287,7 +292,7 @@ fn an_alias_stays_with_the_old_standby_while_the_new_one_lacks_objects_or_one_of
         let source = sites.source.store();
         let words = sites.words("A*", "--skip-inactive");
         source.add_alias("Live", "Article");
-        sites.standby.run(&words).with(0);
+        sites.standby.run(&words).succeeds();
         let mut definition = sample_definition("ArticleNext");
         definition["multiTenancyConfig"] = json!({"enabled": true});
         source.create(&definition).unwrap();
@@ -310,7 +315,7 @@ fn an_alias_stays_with_the_old_standby_while_the_new_one_lacks_objects_or_one_of
             expected,
             "{ended:#?}"
         );
-        let ended = ended.with(why.map_or(0, |_| 3));
+        let ended = ended.exits_with_code(why.map_or(0, |_| 3));
         if let Some(why) = why {
             ended.assert_has(&format!(
                 "alias `Live` still leads to `Article`, because `ArticleNext` {why}"

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elysiactl::sandbox::{Activity, Dumped, Object, Settings, Store, sample_definition};
 use serde_json::{Value, json};
 use support::post;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 /// The milliseconds of [`Sites::pass_time`].
 pub const PASSED: i64 = 120_000;
@@ -35,7 +35,7 @@ impl Sites {
     pub fn synced(objects: usize, tenants: &[&str]) -> Self {
         let sites = Sites::with(objects, tenants);
         sites.pass_time();
-        sites.sync("").with(0);
+        sites.sync("").succeeds();
         sites.pass_time();
         sites
     }
@@ -68,9 +68,9 @@ impl Sites {
 
     /// Requires that a sync ends with this code and these words, and sends no write to the standby.
     #[track_caller]
-    pub fn sync_without_writes(&self, flags: &str, code: i32, words: &str) {
+    pub fn sync_without_writes(&self, flags: &str, code: Exit, words: &str) {
         let before = self.standby.writes();
-        let ended = self.sync(flags).with(code);
+        let ended = self.sync(flags).exits(code);
         ended.assert_has(words);
         assert_eq!(self.standby.writes(), before, "{ended:#?}");
     }
@@ -103,7 +103,7 @@ pub fn create(store: &Store, objects: usize, tenants: &[&str]) {
 
 /// Deletes a collection. Its shards have other names when it is created again.
 pub fn drop_collection(world: &World, name: &str) {
-    world.run(&format!("col rm {name} --force")).with(0);
+    world.run(&format!("col rm {name} --force")).succeeds();
 }
 
 /// Gives an object of `Article` these properties, and moves its update time by `later` milliseconds.

@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::{Activity, ObjectFault, Settings, Store, sample_definition, sample_id};
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 use support::sample;
 
 use crate::sync::sites::{Sites, add_property, create, delete, drop_collection, update};
@@ -15,7 +15,7 @@ const PROMOTED: &str = "is no longer a standby";
 fn a_later_sync_writes_only_what_has_changed() {
     for transport in ["rest", "grpc"] {
         let sites = Sites::synced(100, &[]);
-        sites.sync_without_writes("", 0, "0 objects copied, 0 deleted");
+        sites.sync_without_writes("", Exit::Done, "0 objects copied, 0 deleted");
         let source = sites.source.store();
         let objects = sites.source.store().dump("Article");
         add_property(&sites.source, "rank");
@@ -36,7 +36,7 @@ fn a_later_sync_writes_only_what_has_changed() {
         source.add_alias("Current", "Article");
 
         let before = sites.standby.writes();
-        let plan = &sites.sync("--dry-run --json").with(0).json()[0];
+        let plan = &sites.sync("--dry-run --json").succeeds().json()[0];
         assert_eq!(
             (&plan["objects_to_compare"], &plan["objects_to_delete"]),
             (&json!(7), &json!(3)),
@@ -45,11 +45,11 @@ fn a_later_sync_writes_only_what_has_changed() {
         assert_eq!(plan["properties_to_add"], json!(["rank"]));
         assert_eq!(sites.standby.writes(), before);
 
-        let ended = sites.sync(&format!("--transport {transport}")).with(0);
+        let ended = sites.sync(&format!("--transport {transport}")).succeeds();
         ended.assert_has("6 objects copied, 3 deleted");
         sites.assert_equal("Article", transport);
         assert_eq!(sites.standby.store().aliases()["Current"], "Article");
-        sites.sync_without_writes("", 0, "0 objects copied, 0 deleted");
+        sites.sync_without_writes("", Exit::Done, "0 objects copied, 0 deleted");
     }
 }
 
@@ -64,7 +64,10 @@ fn verify_finds_a_single_change_without_a_new_time() {
         &json!({"title": "quiet"}),
         0,
     );
-    sites.sync("--verify").with(0).assert_has("1 object copied");
+    sites
+        .sync("--verify")
+        .succeeds()
+        .assert_has("1 object copied");
     sites.assert_equal("Article", "");
 }
 
@@ -108,7 +111,7 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
         sites.source.store().fill("Article", 9, 4, 2);
         write(&sites.standby);
         for flags in variants {
-            sites.sync_without_writes(flags, 8, words);
+            sites.sync_without_writes(flags, Exit::Mismatch, words);
         }
     }
 }
@@ -127,7 +130,10 @@ fn a_write_to_the_standby_during_a_sync_is_kept() {
     sites.standby.at_request(1, BATCH, move || {
         update(&standby, &last, &json!({"title": "mine"}), 1)
     });
-    sites.sync("--batch-size 10").with(8).assert_has(PROMOTED);
+    sites
+        .sync("--batch-size 10")
+        .exits(Exit::Mismatch)
+        .assert_has(PROMOTED);
     assert!(
         sites.standby.store().dump("Article")[29]
             .properties
@@ -145,15 +151,15 @@ fn a_write_to_the_very_batch_of_a_killed_sync_is_kept() {
         .standby
         .run_killed(&sites.words("Article", ""), 1, BATCH, Moment::After);
     update(sites.standby.store(), object, &json!({"title": "mine"}), 1);
-    sites.sync_without_writes("", 8, PROMOTED);
+    sites.sync_without_writes("", Exit::Mismatch, PROMOTED);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_target_without_the_right_record_is_refused() {
     let sites = Sites::synced(10, &[]);
-    sites.sync_without_writes("--state-dir other", 8, "has no record");
-    sites.sync_without_writes("--where views>5", 8, "different settings");
+    sites.sync_without_writes("--state-dir other", Exit::Mismatch, "has no record");
+    sites.sync_without_writes("--where views>5", Exit::Mismatch, "different settings");
     let other = World::like(&sites.source.store().snapshot());
     let words = sites
         .words("Article", "")
@@ -161,18 +167,22 @@ fn a_target_without_the_right_record_is_refused() {
     sites
         .standby
         .run(&words)
-        .with(8)
+        .exits(Exit::Mismatch)
         .assert_has("this command reads from");
-    sites.standby.run(&format!("{words} --moved")).with(0);
-    sites.sync("--moved").with(0);
+    sites.standby.run(&format!("{words} --moved")).succeeds();
+    sites.sync("--moved").succeeds();
 
     let moved = World::like(&sites.standby.store().snapshot());
     let words = sites
         .words("Article", "")
         .replace(&sites.standby.sandbox.url(), &moved.sandbox.url());
-    sites.standby.run(&words).with(8).assert_has("pass --moved");
-    sites.standby.run(&format!("{words} --moved")).with(0);
-    sites.standby.run(&words).with(0);
+    sites
+        .standby
+        .run(&words)
+        .exits(Exit::Mismatch)
+        .assert_has("pass --moved");
+    sites.standby.run(&format!("{words} --moved")).succeeds();
+    sites.standby.run(&words).succeeds();
 }
 
 #[test]
@@ -181,10 +191,10 @@ fn a_standby_is_created_again_only_if_it_is_missing() {
     let sites = Sites::synced(10, &[]);
     drop_collection(&sites.standby, "Article");
     create(sites.standby.store(), 10, &[]);
-    sites.sync_without_writes("", 8, "deleted and re-created");
+    sites.sync_without_writes("", Exit::Mismatch, "deleted and re-created");
     drop_collection(&sites.standby, "Article");
-    sites.sync("").with(0).assert_has("10 objects copied");
-    sites.sync_without_writes("", 0, "0 objects copied");
+    sites.sync("").succeeds().assert_has("10 objects copied");
+    sites.sync_without_writes("", Exit::Done, "0 objects copied");
     let records = std::fs::read_dir(sites.standby.state_dir().join("standbys"));
     assert_eq!(records.unwrap().count(), 1);
 }
@@ -197,18 +207,20 @@ fn deletions_are_counted_before_the_first_write() {
     source.dump("Article")[..10]
         .iter()
         .for_each(|object| delete(source, object));
-    sites.sync_without_writes("--max-deletes 9", 15, "would delete 10 of 100");
-    sites.sync("").with(0);
+    sites.sync_without_writes("--max-deletes 9", Exit::Declined, "would delete 10 of 100");
+    sites.sync("").succeeds();
 
     source.remove_tenant("Article", "d");
     source.fill("Article", 3, 4, 2);
     for flags in ["", "--dry-run", "--force", "--max-deletes 27%"] {
-        sites.sync_without_writes(flags, 15, "pass --max-deletes 25");
+        sites.sync_without_writes(flags, Exit::Declined, "pass --max-deletes 25");
     }
-    sites.sync("--max-deletes 25").with(0);
+    sites.sync("--max-deletes 25").succeeds();
     sites.assert_equal("Article", "");
     for wrong in ["101%", "ten", "1.5"] {
-        sites.sync(&format!("--max-deletes {wrong}")).with(2);
+        sites
+            .sync(&format!("--max-deletes {wrong}"))
+            .exits(Exit::Usage);
     }
 }
 
@@ -217,16 +229,20 @@ fn deletions_are_counted_before_the_first_write() {
 fn a_source_that_was_created_again_does_not_empty_the_standby() {
     let sites = Sites::synced(20, &[]);
     drop_collection(&sites.source, "Article");
-    sites.sync_without_writes("", 10, "Article");
+    sites.sync_without_writes("", Exit::NotFound, "Article");
     create(sites.source.store(), 2, &[]);
-    sites.sync_without_writes("", 15, "deleted and re-created");
-    sites.sync("--max-deletes 100%").with(0);
+    sites.sync_without_writes("", Exit::Declined, "deleted and re-created");
+    sites.sync("--max-deletes 100%").succeeds();
     sites.assert_equal("Article", "");
 
     drop_collection(&sites.source, "Article");
     let other = json!({"class": "Article", "properties": [{"name": "title", "dataType": ["int"]}]});
     sites.source.store().create(&other).unwrap();
-    sites.sync_without_writes("--max-deletes 100%", 14, "`title` now has the type int");
+    sites.sync_without_writes(
+        "--max-deletes 100%",
+        Exit::Incompatible,
+        "`title` now has the type int",
+    );
 }
 
 #[test]
@@ -239,21 +255,21 @@ fn inactive_tenants_are_followed_or_left_as_they_are() {
     for name in &names[1..] {
         source.set_activity("Article", name, Activity::Cold);
     }
-    sites.sync_without_writes("", 6, "--activate-tenants");
+    sites.sync_without_writes("", Exit::SourceRefused, "--activate-tenants");
     sites
         .sync("--skip-inactive")
-        .with(0)
+        .succeeds()
         .assert_has("19 inactive tenants");
     assert_eq!(sites.standby.store().count("Article"), 41);
     assert_eq!(
         sites.standby.store().tenants("Article"),
         source.tenants("Article")
     );
-    sites.sync_without_writes("--tenant t00", 0, "0 deleted");
-    sites.sync_without_writes("--activate-tenants --dry-run", 0, "not counted");
+    sites.sync_without_writes("--tenant t00", Exit::Done, "0 deleted");
+    sites.sync_without_writes("--activate-tenants --dry-run", Exit::Done, "not counted");
     sites
         .sync("--activate-tenants")
-        .with(0)
+        .succeeds()
         .assert_has("19 objects copied");
     sites.assert_equal("Article", "");
     assert_eq!(source.tenants("Article")["t19"], Activity::Cold);
@@ -280,10 +296,10 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
             .fail_object(id, ObjectFault::Says("not this one"))
     };
     refuse(sample_id("Article", 1, 3));
-    sites.sync(flags).with(3);
+    sites.sync(flags).exits(Exit::Incomplete);
     assert_eq!((metric(synced), metric(lag)), (None, None));
     sites.standby.sandbox.faults().clear();
-    sites.sync(flags).with(0).assert_has("1 object copied");
+    sites.sync(flags).succeeds().assert_has("1 object copied");
     assert!(metric(lag).unwrap() < 200);
 
     let time = metric(synced).unwrap();
@@ -296,11 +312,11 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
     .unwrap();
     sites.source.store().fill("Article", 2, 4, 2);
     refuse(sample_id("Article", 2, 0));
-    sites.sync(flags).with(3);
+    sites.sync(flags).exits(Exit::Incomplete);
     assert_eq!(metric(synced), Some(time - 3_600));
     assert!(metric(lag).unwrap() >= 3_600);
     sites.standby.sandbox.faults().clear();
-    sites.sync(flags).with(0);
+    sites.sync(flags).succeeds();
     assert!(metric(lag).unwrap() < 200);
     sites.assert_equal("Article", "");
 }
@@ -308,7 +324,7 @@ fn a_rejected_object_is_tried_again_and_the_lag_grows_until_then() {
 #[test]
 #[ignore = "thorough"]
 fn an_object_that_is_changed_and_then_deleted_during_a_sync_does_not_stay_outdated() {
-    for (limit, code, left) in [(0, 15, 20), (1, 0, 19)] {
+    for (limit, code, left) in [(0, Exit::Declined, 20), (1, Exit::Done, 19)] {
         let sites = Sites::synced(20, &[]);
         let source = sites.source.store().clone();
         let object = source.dump("Article").remove(7);
@@ -319,7 +335,7 @@ fn an_object_that_is_changed_and_then_deleted_during_a_sync_does_not_stay_outdat
             .at_request(1, ("GET", &read), move || delete(&source, &object));
         sites
             .sync(&format!("--transport rest --max-deletes {limit}"))
-            .with(code);
+            .exits(code);
         assert_eq!(sites.standby.store().count("Article"), left);
     }
 }
@@ -355,7 +371,7 @@ fn a_group_keeps_its_references_and_may_grow() {
         }
         source.fill("Article", 6, 4, 10 + number);
         add_note(&sites, tenant, number);
-        sites.standby.run(&words).with(0);
+        sites.standby.run(&words).succeeds();
         sites.assert_equal("Article", tenant);
         sites.assert_equal("Annotation", tenant);
     }
@@ -364,7 +380,11 @@ fn a_group_keeps_its_references_and_may_grow() {
     add_note(&sites, "b", 3);
     sites.standby.store().fill("Article", 1, 4, 99);
     let before = sites.standby.writes();
-    sites.standby.run(&words).with(8).assert_has(PROMOTED);
+    sites
+        .standby
+        .run(&words)
+        .exits(Exit::Mismatch)
+        .assert_has(PROMOTED);
     assert_eq!(sites.standby.writes(), before);
 }
 
@@ -381,7 +401,7 @@ fn a_stale_replica_neither_deletes_from_the_standby_nor_looks_like_a_promotion()
     source.create(&definition).unwrap();
     source.fill("Article", 30, 4, 1);
     sites.pass_time();
-    sites.sync("").with(0);
+    sites.sync("").succeeds();
 
     // The third replica of each end misses three objects.
     source.set_down(3, true);
@@ -396,13 +416,15 @@ fn a_stale_replica_neither_deletes_from_the_standby_nor_looks_like_a_promotion()
     let (of_standby, _others) = urls(&standby);
     let flags = format!("--node-url {of_source} --max-deletes 0");
     standby.set_down(3, true);
-    sites.sync(&format!("{flags} --allow-degraded")).with(3);
+    sites
+        .sync(&format!("{flags} --allow-degraded"))
+        .exits(Exit::Incomplete);
     standby.set_down(3, false);
     assert_eq!(standby.replica(3).count("Article"), 30);
 
     let ended = sites
         .sync(&format!("{flags} --target-node-url {of_standby}"))
-        .with(0);
+        .succeeds();
     ended.assert_has("0 objects copied, 0 deleted");
     for node in 1..=3 {
         assert_eq!(standby.replica(node).count("Article"), 33);
@@ -421,9 +443,9 @@ fn a_new_member_of_a_nested_object_is_followed() {
         );
     };
     write(json!({"a": 1}));
-    sites.sync("").with(0);
+    sites.sync("").succeeds();
     write(json!({"a": 2, "b": "new"}));
     add_property(&sites.source, "rank");
-    sites.sync("").with(0).assert_has("1 object copied");
+    sites.sync("").succeeds().assert_has("1 object copied");
     assert!(sites.source.store().dump("Article") == sites.standby.store().dump("Article"));
 }

@@ -2,6 +2,7 @@
 
 use elysiactl::sandbox::{Activity, Object, sample_id};
 use serde_json::json;
+use support::program::Exit;
 
 use crate::sync::sites::Sites;
 
@@ -29,11 +30,11 @@ fn the_rollback_of_one_tenant_counts_as_a_loss_and_its_import_does_not() {
     let sites = Sites::synced(20, &["a", "b"]);
     for title in ["yesterday", "today"] {
         rewrite(&sites, 10, title);
-        sites.sync("--max-deletes 0").with(0);
+        sites.sync("--max-deletes 0").succeeds();
     }
     rewrite(&sites, 8, "yesterday");
-    sites.sync_without_writes("", 15, "delete or overwrite 8 of 20");
-    sites.sync("--max-deletes 8").with(0);
+    sites.sync_without_writes("", Exit::Declined, "delete or overwrite 8 of 20");
+    sites.sync("--max-deletes 8").succeeds();
     sites.assert_equal("Article", "");
 }
 
@@ -72,7 +73,12 @@ fn transfer(sites: &Sites, collections: &str, is_copy: bool) -> String {
         "col backup {collections} --activate-tenants -o {}",
         sites.source.at("out")
     );
-    let archives = sites.source.run(&backup).with(0).stdout.replace('\n', " ");
+    let archives = sites
+        .source
+        .run(&backup)
+        .succeeds()
+        .stdout
+        .replace('\n', " ");
     format!("col restore {archives} --verify")
 }
 
@@ -82,7 +88,10 @@ fn a_reference_to_a_deleted_object_fails_no_copy_and_no_restore() {
     for is_copy in [true, false] {
         for activity in [Activity::Hot, Activity::Cold] {
             let sites = annotated(activity);
-            let ended = sites.standby.run(&transfer(&sites, "A*", is_copy)).with(0);
+            let ended = sites
+                .standby
+                .run(&transfer(&sites, "A*", is_copy))
+                .succeeds();
             ended.assert_has("left out in 1 object: references to missing objects");
             let kept = sample_id("Article", 1, 1).to_string();
             assert!(
@@ -108,6 +117,6 @@ fn a_reference_to_an_object_that_only_the_target_lacks_is_a_loss() {
         sites
             .standby
             .run(&transfer(&sites, "Annotation", is_copy))
-            .with(3);
+            .exits(Exit::Incomplete);
     }
 }

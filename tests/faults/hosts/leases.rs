@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::{Value, json};
 use support::program::words::named;
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 pub const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=40");
 pub const BACKUP: &str = "col backup Article -o out --batch-size 40 --workers 1";
@@ -50,7 +50,7 @@ pub fn write_lease(world: &World, changes: &[(&str, Value)]) {
 
 /// The remains of a backup that was killed on a host whose state directory is lost.
 pub fn lost(words: &str, page: u64) -> World {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let ended = world.run_killed(words, page, PAGES, Moment::Before);
     assert_eq!(ended.signal, Some(9), "{ended:#?}");
     std::fs::remove_dir_all(world.state_dir()).unwrap();
@@ -70,10 +70,10 @@ pub fn from_elsewhere(heartbeat: &str) -> [(&'static str, Value); 3] {
 #[test]
 #[ignore = "thorough"]
 fn a_second_host_is_refused_while_the_first_one_is_running() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let first = world.start_held(BACKUP, 3, PAGES);
     let before = world.hidden("out");
-    let second = world.run(ELSEWHERE).with(11);
+    let second = world.run(ELSEWHERE).exits(Exit::Locked);
     let error = second.stderr.find("error: ").unwrap();
     assert_eq!(
         told(&world, &second.stderr[error..]),
@@ -81,25 +81,25 @@ fn a_second_host_is_refused_while_the_first_one_is_running() {
          hint: wait until that process ends, or stop it\n"
     );
     assert_eq!((before.len(), &before), (2, &world.hidden("out")));
-    let jobs = world.run("jobs ls --state-dir elsewhere --json").with(0);
+    let jobs = world.run("jobs ls --state-dir elsewhere --json").succeeds();
     assert!(!jobs.stdout.contains("Article"), "{jobs:#?}");
     world.sandbox.faults().clear();
-    first.wait().with(0);
+    first.wait().succeeds();
     assert_eq!(world.hidden("out"), [""; 0]);
     // Now it succeeds.
-    world.run(ELSEWHERE).with(0);
+    world.run(ELSEWHERE).succeeds();
 }
 
 #[test]
 fn a_backup_of_another_collection_does_not_wait() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     world.store().fill("Author", 10, 4, 1);
     let first = world.start_held(BACKUP, 3, PAGES);
     world
         .run("col backup Author -o out --state-dir elsewhere")
-        .with(0);
+        .succeeds();
     world.sandbox.faults().clear();
-    first.wait().with(0);
+    first.wait().succeeds();
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn the_remains_of_a_lost_host_are_deleted_with_a_warning_after_its_lease_expired
         let job = leases(&world)[0]["job"].clone();
         let left = world.hidden("out");
         write_lease(&world, &from_elsewhere(LONG_AGO));
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         let archive = left.iter().find(|name| name.ends_with(".partial")).unwrap();
         assert!(archive.ends_with(&format!("{ending}.partial")), "{left:?}");
         let warning = format!(
@@ -137,30 +137,30 @@ fn an_unfinished_archive_without_a_lease_is_reported_and_kept() {
         std::fs::remove_file(world.path().join("out").join(lease)).unwrap();
         let [left] = world.hidden("out").try_into().unwrap();
         world.store().fill("Article_full", 10, 4, 1);
-        let ended = world.run(&words).with(0);
+        let ended = world.run(&words).succeeds();
         let warning = format!("warning: `out/{left}` is an unfinished archive of an unknown job");
         assert!(ended.stderr.contains(&warning), "{ended:#?}");
         assert_eq!(world.hidden("out"), [left.as_str()]);
         // The warning does not appear for another collection.
         let other = words.replace("Article", "Article_full");
-        assert!(!world.run(&other).with(0).stderr.contains("no lease"));
+        assert!(!world.run(&other).succeeds().stderr.contains("no lease"));
         // It does not stop the backup, and after it is deleted the warning disappears.
         let path = world.path().join("out").join(&left);
         std::fs::remove_file(&path)
             .or_else(|_| std::fs::remove_dir_all(&path))
             .unwrap();
-        assert!(!world.run(&words).with(0).stderr.contains("no lease"));
+        assert!(!world.run(&words).succeeds().stderr.contains("no lease"));
     }
 }
 
 /// An archive of our own job is continued, with or without a lease.
 #[test]
 fn an_unfinished_archive_of_a_known_job_is_not_reported() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     world.run_killed(BACKUP, 3, PAGES, Moment::Before);
     let [lease] = lease_names(&world).try_into().unwrap();
     std::fs::remove_file(world.path().join("out").join(lease)).unwrap();
-    let ended = world.run(&format!("{BACKUP} --resume")).with(0);
+    let ended = world.run(&format!("{BACKUP} --resume")).succeeds();
     assert!(!ended.stderr.contains("no lease"), "{ended:#?}");
     assert_eq!(world.hidden("out"), [""; 0]);
 }
@@ -170,7 +170,7 @@ fn an_unfinished_archive_of_a_known_job_is_not_reported() {
 fn a_run_does_not_wait_for_a_killed_process_on_the_same_host() {
     for page in 1..=6 {
         let world = lost(BACKUP, page);
-        let ended = world.run(BACKUP).with(0);
+        let ended = world.run(BACKUP).succeeds();
         assert!(ended.stderr.contains("stopped writing it"), "{ended:#?}");
         assert_eq!(world.hidden("out"), [""; 0]);
     }
@@ -182,16 +182,18 @@ fn a_run_does_not_wait_for_a_killed_process_on_the_same_host() {
 fn the_unfinished_archive_of_a_job_that_can_be_resumed_from_another_state_directory_is_kept() {
     for format in ["json", "jsonl"] {
         let words = format!("{BACKUP} --format {format}");
-        let world = World::with(230);
+        let world = World::with_objects(230);
         world.run_killed(&words, 3, PAGES, Moment::Before);
         let left = world.hidden("out");
         let job = world.unfinished().unwrap();
-        let ended = world.run(&format!("{words} --state-dir elsewhere")).with(0);
+        let ended = world
+            .run(&format!("{words} --state-dir elsewhere"))
+            .succeeds();
         let hint =
             format!("is kept; to continue that job, run `elysiactl jobs resume {job} --state-dir ");
         assert!(ended.stderr.contains(&hint), "{ended:#?}");
         assert_eq!(world.hidden("out"), left);
-        let ended = world.run(&format!("{words} --resume")).with(0);
+        let ended = world.run(&format!("{words} --resume")).succeeds();
         assert!(
             ended.stderr.contains("resumed: backup of `Article`"),
             "{ended:#?}"
@@ -205,13 +207,13 @@ fn the_unfinished_archive_of_a_job_that_can_be_resumed_from_another_state_direct
 
 #[test]
 fn a_job_of_this_state_directory_is_resumed_however_old_its_lease_is() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     world.run_killed(BACKUP, 3, PAGES, Moment::Before);
     write_lease(&world, &from_elsewhere(LONG_AGO));
     let left = world.hidden("out");
-    world.run(BACKUP).with(8);
+    world.run(BACKUP).exits(Exit::Mismatch);
     assert_eq!(left, world.hidden("out"));
-    let ended = world.run(&format!("{BACKUP} --resume")).with(0);
+    let ended = world.run(&format!("{BACKUP} --resume")).succeeds();
     assert!(!ended.stderr.contains("is removed"), "{ended:#?}");
     assert_eq!(world.hidden("out"), [""; 0]);
 }
@@ -219,22 +221,22 @@ fn a_job_of_this_state_directory_is_resumed_however_old_its_lease_is() {
 #[test]
 #[ignore = "thorough"]
 fn a_stopped_job_blocks_no_other_run_and_its_archive_is_kept_for_a_day() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let first = world.start_held(&format!("{BACKUP} --grace 1ms"), 3, PAGES);
     first.signal(rustix::process::Signal::TERM);
-    first.wait().with(4);
+    first.wait().exits(Exit::Interrupted);
     world.sandbox.faults().clear();
     assert_eq!(leases(&world)[0]["is_at_work"], false);
     let left = world.hidden("out");
     let hours_ago = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(23);
     write_lease(&world, &from_elsewhere(&hours_ago.to_string()));
-    world.run(ELSEWHERE).with(0);
+    world.run(ELSEWHERE).succeeds();
     assert_eq!(left, world.hidden("out"));
     let aside = world.archives("out").remove(0);
     let folder = world.path().join("out");
     std::fs::rename(folder.join(aside), folder.join("first.json")).unwrap();
     write_lease(&world, &from_elsewhere(LONG_AGO));
-    world.run(ELSEWHERE).with(0);
+    world.run(ELSEWHERE).succeeds();
     assert_eq!(world.hidden("out"), [""; 0]);
 }
 
@@ -249,7 +251,7 @@ fn deleting_a_lease_never_deletes_a_finished_archive() {
     };
     let finished = partial.trim_start_matches('.').replace(".partial", "");
     std::fs::write(world.path().join("out").join(&finished), "whole").unwrap();
-    world.run(BACKUP).with(0);
+    world.run(BACKUP).succeeds();
     let kept = std::fs::read_to_string(world.path().join("out").join(&finished)).unwrap();
     assert_eq!((kept.as_str(), world.archives("out").len()), ("whole", 2));
     assert_eq!(world.hidden("out"), [""; 0]);
@@ -264,17 +266,17 @@ fn an_interrupted_deletion_is_completed_by_the_next_run() {
         .into_iter()
         .find(|name| name.ends_with(".partial"));
     std::fs::remove_file(world.path().join("out").join(partial.unwrap())).unwrap();
-    let ended = world.run(BACKUP).with(0);
+    let ended = world.run(BACKUP).succeeds();
     assert!(!ended.stderr.contains("warning"), "{ended:#?}");
     assert_eq!(world.hidden("out"), [""; 0]);
 }
 
 #[test]
 fn an_unreadable_lease_is_reported_and_kept() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     std::fs::create_dir(world.at("out")).unwrap();
     std::fs::write(world.at("out/.Article.0a1b2c3d.lease"), "{}").unwrap();
-    let ended = world.run("col backup Article -o out").with(0);
+    let ended = world.run("col backup Article -o out").succeeds();
     let warning = "this version cannot read the lease `out/.Article.0a1b2c3d.lease`; it is ignored";
     assert!(ended.stderr.contains(warning), "{ended:#?}");
     assert_eq!(world.hidden("out"), [".Article.0a1b2c3d.lease"]);
@@ -285,7 +287,7 @@ fn an_unreadable_lease_is_reported_and_kept() {
 #[ignore = "thorough"]
 fn if_several_runs_start_at_once_only_one_continues() {
     for _ in 0..5 {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         let stall = Rule::new(PAGES.0, PAGES.1, When::Always, Fault::Stall(None));
         world.sandbox.faults().add(stall);
         let (over, ended) = std::sync::mpsc::channel();
@@ -295,7 +297,7 @@ fn if_several_runs_start_at_once_only_one_continues() {
             std::thread::spawn(move || over.send(running.wait()));
         }
         for _ in 0..3 {
-            let loser = ended.recv().unwrap().with(11);
+            let loser = ended.recv().unwrap().exits(Exit::Locked);
             assert!(
                 loser
                     .stderr
@@ -303,7 +305,7 @@ fn if_several_runs_start_at_once_only_one_continues() {
             );
         }
         world.sandbox.faults().clear();
-        ended.recv().unwrap().with(0);
+        ended.recv().unwrap().succeeds();
         assert_eq!(
             (world.archives("out").len(), world.hidden("out").len()),
             (1, 0)
@@ -317,7 +319,7 @@ fn if_several_runs_start_at_once_only_one_continues() {
 fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
     for format in ["json", "jsonl"] {
         let words = format!("{BACKUP} --format {format}");
-        let world = World::with(230);
+        let world = World::with_objects(230);
         let suspended = world.start_held(&words, 3, PAGES);
         // Files that are being written may disappear between two listings.
         let mut swept = world.hidden("out");
@@ -326,10 +328,12 @@ fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
             let out = world.path().join("out");
             std::fs::rename(out.join(&name), world.path().join(name)).unwrap();
         }
-        world.run(&format!("{words} --state-dir elsewhere")).with(0);
+        world
+            .run(&format!("{words} --state-dir elsewhere"))
+            .succeeds();
         let [other] = world.archives("out").try_into().unwrap();
         world.sandbox.faults().clear();
-        let ended = suspended.wait().with(11);
+        let ended = suspended.wait().exits(Exit::Locked);
         let error = ended.stderr.find("error: ").unwrap();
         assert_eq!(
             &ended.stderr[error..],
@@ -342,7 +346,7 @@ fn a_run_that_was_replaced_stops_and_its_job_starts_over() {
             (vec![other], vec![])
         );
         let job = world.unfinished().unwrap();
-        let ended = world.run(&format!("{words} --resume")).with(0);
+        let ended = world.run(&format!("{words} --resume")).succeeds();
         let warning = format!(
             "warning: the unfinished archive of job {job} was deleted; the backup starts over\n"
         );

@@ -8,7 +8,7 @@ use elysiactl::error::{Kind, Result};
 use elysiactl::event::{Event, Reporter};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 use crate::hosts::leases::{BACKUP, from_elsewhere, leases, lost, write_lease};
 
@@ -104,6 +104,6 @@ fn a_signal_ends_the_watch_without_creating_a_job() {
     let running = world.start(BACKUP);
     running.says("may be backing up `Article` into `out`");
     running.signal(rustix::process::Signal::TERM);
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     assert_eq!((world.hidden("out"), world.jobs().len()), (left, 0));
 }

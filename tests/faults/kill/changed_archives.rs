@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use elysiactl::sandbox::{Activity, Settings, sample_definition};
 use serde_json::json;
 use support::object_store::{ObjectStore, StoreFault};
-use support::program::{Ended, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 const DELETION: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const WRITE: (&str, &str) = ("POST", "/v1/batch/objects");
@@ -68,8 +68,8 @@ fn kill(world: &World, words: &str, number: u64, kind: (&str, &str)) {
 
 /// A server whose collection differs in every object from its archive in `out`, and has 60 more.
 fn after_bad_import() -> World {
-    let world = World::with(120);
-    world.run("col backup Article -o out").with(0);
+    let world = World::with_objects(120);
+    world.run("col backup Article -o out").succeeds();
     world.store().fill("Article", 120, 0, 1);
     world.store().fill("Article", 60, 0, 2);
     world
@@ -89,22 +89,26 @@ fn check_safety_archive(world: &World, words: &str, at: (&str, &str), left: usiz
         flip(&archive);
     }
     let before = world.store().dump("Article");
-    let refused = world.run(words).with(if is_gone { 10 } else { 13 });
+    let refused = world.run(words).exits(if is_gone {
+        Exit::NotFound
+    } else {
+        Exit::Difference
+    });
     assert!(world.store().dump("Article") == before, "{refused:#?}");
     if is_gone {
         let cancel = printed(&refused, "jobs cancel");
         assert_eq!(printed(&world.run("status"), "jobs cancel"), cancel);
-        world.run(&cancel).with(0);
-        world.run(words).with(0);
+        world.run(&cancel).succeeds();
+        world.run(words).succeeds();
         let new = last_archive(world, "saved", "").display().to_string();
         world
             .run(&format!("col restore {new} --name Saved"))
-            .with(0);
+            .succeeds();
         assert_eq!(world.store().count("Saved"), before.len());
     } else {
         assert_eq!(is_marked_good(&archive), Some(false));
         flip(&archive);
-        world.run(&printed(&refused, "jobs resume")).with(0);
+        world.run(&printed(&refused, "jobs resume")).succeeds();
         assert_eq!(is_marked_good(&archive), Some(true));
     }
     assert_eq!(world.store().count("Article"), left);
@@ -114,7 +118,7 @@ fn check_safety_archive(world: &World, words: &str, at: (&str, &str), left: usiz
 #[test]
 fn a_clear_by_id_deletes_nothing_more_without_its_safety_archive() {
     for is_gone in [true, false] {
-        check_safety_archive(&World::with(130), CLEAR, DELETION, 0, is_gone);
+        check_safety_archive(&World::with_objects(130), CLEAR, DELETION, 0, is_gone);
     }
 }
 
@@ -134,41 +138,41 @@ fn a_replace_destroys_nothing_more_without_its_safety_archive() {
 #[test]
 #[ignore = "thorough"]
 fn another_archive_at_the_path_of_the_safety_archive_does_not_count() {
-    let world = World::with(130);
+    let world = World::with_objects(130);
     let words = format!("{CLEAR} {SMALL}");
     kill(&world, &words, 2, DELETION);
-    let other = world.run("col backup Article -o out").with(0).path();
+    let other = world.run("col backup Article -o out").succeeds().path();
     std::fs::rename(world.path().join(other), last_archive(&world, "saved", "")).unwrap();
     let before = world.store().count("Article");
-    world.run(&words).with(13);
+    world.run(&words).exits(Exit::Difference);
     assert_eq!(world.store().count("Article"), before);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_clear_that_recreates_marks_a_damaged_safety_archive_and_allows_writes_again() {
-    let world = World::with(130);
+    let world = World::with_objects(130);
     let words = format!("{} --block-writes", CLEAR.replace("by-id", "recreate"));
     kill(&world, &words, 1, CREATION);
     let archive = last_archive(&world, "saved", "");
     flip(&archive);
-    world.run(&words).with(13);
+    world.run(&words).exits(Exit::Difference);
     assert_eq!(is_marked_good(&archive), Some(false));
     assert_eq!(world.store().count("Article"), 130);
     world
         .run("col clear Article --force --method by-id")
-        .with(0);
+        .succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_deleted_collection_is_recreated_without_the_safety_archive() {
-    let world = World::with(130);
+    let world = World::with_objects(130);
     let words = CLEAR.replace("by-id", "recreate");
     kill(&world, &words, 2, CREATION);
     assert_eq!(world.store().definition("Article"), None);
     std::fs::remove_file(last_archive(&world, "saved", "")).unwrap();
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     assert_eq!(world.store().collections(), ["Article"]);
 }
 
@@ -178,7 +182,7 @@ fn a_slow_replace_deletes_nothing_once_its_safety_archive_is_gone() {
     let world = after_bad_import();
     let saved = world.path().join("saved");
     world.at_request(1, WRITE, move || std::fs::remove_dir_all(saved).unwrap());
-    world.run(REPLACE).with(10);
+    world.run(REPLACE).exits(Exit::NotFound);
     assert_eq!(world.store().count("Article"), 180);
 }
 
@@ -191,11 +195,11 @@ fn the_prune_of_another_machine_spares_a_safety_archive_until_its_job_ends() {
     let elsewhere = "--state-dir elsewhere";
     let backup = format!("col backup Article -o saved --verify {elsewhere}");
     let prune = format!("backups prune --from saved --keep-last 1 --force {elsewhere}");
-    world.run(&backup).with(0);
-    world.run(&prune).with(0);
+    world.run(&backup).succeeds();
+    world.run(&prune).succeeds();
     assert!(archive.exists());
-    world.run(REPLACE).with(0);
-    world.run(&prune).with(0);
+    world.run(REPLACE).succeeds();
+    world.run(&prune).succeeds();
     assert!(!archive.exists());
 }
 
@@ -206,12 +210,12 @@ fn a_safety_archive_keeps_its_mark_while_a_job_cannot_be_read() {
     let unreadable = world.path().join("own/jobs/0123abcd");
     std::fs::create_dir_all(&unreadable).unwrap();
     std::fs::write(unreadable.join("state.json"), "{").unwrap();
-    world.run(&format!("{REPLACE} --state-dir own")).with(0);
+    world.run(&format!("{REPLACE} --state-dir own")).succeeds();
     let archive = last_archive(&world, "saved", "");
-    world.run("col backup Article -o saved --verify").with(0);
+    world.run("col backup Article -o saved --verify").succeeds();
     world
         .run("backups prune --from saved --keep-last 1 --force")
-        .with(0);
+        .succeeds();
     assert!(archive.exists());
 }
 
@@ -219,7 +223,11 @@ fn a_safety_archive_keeps_its_mark_while_a_job_cannot_be_read() {
 #[test]
 #[ignore = "thorough"]
 fn a_replace_of_an_earlier_release_finds_its_safety_archive_or_refuses() {
-    for (removed, code) in [("", 0), ("archive", 10), ("backup job", 10)] {
+    for (removed, code) in [
+        ("", Exit::Done),
+        ("archive", Exit::NotFound),
+        ("backup job", Exit::NotFound),
+    ] {
         let world = after_bad_import();
         kill(&world, REPLACE, 1, WRITE);
         for job in world.jobs() {
@@ -236,11 +244,11 @@ fn a_replace_of_an_earlier_release_finds_its_safety_archive_or_refuses() {
             std::fs::remove_file(last_archive(&world, "saved", "")).unwrap();
         }
         let before = world.store().dump("Article");
-        let ended = world.run(REPLACE).with(code);
-        if code != 0 {
+        let ended = world.run(REPLACE).exits(code);
+        if code != Exit::Done {
             assert!(world.store().dump("Article") == before, "{removed}");
-            world.run(&printed(&ended, "jobs cancel")).with(0);
-            world.run(REPLACE).with(0);
+            world.run(&printed(&ended, "jobs cancel")).succeeds();
+            world.run(REPLACE).succeeds();
         }
         assert_eq!(world.store().count("Article"), 120);
     }
@@ -250,11 +258,11 @@ fn a_replace_of_an_earlier_release_finds_its_safety_archive_or_refuses() {
 #[ignore = "thorough"]
 fn an_encrypted_archive_that_is_damaged_during_its_verification_replaces_no_other() {
     for is_found_by_another in [true, false] {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         let words = format!(
             "col backup Article -o out {SMALL} --encrypt-to {RECIPIENT} --verify --keep-last 1 --resume"
         );
-        let good = world.path().join(world.run(&words).with(0).path());
+        let good = world.path().join(world.run(&words).succeeds().path());
         let start = good.file_name().unwrap().to_str().unwrap();
         // Only a resumed attempt records the progress of so short a comparison.
         kill(&world, &words, 1, COMPARED);
@@ -263,9 +271,11 @@ fn an_encrypted_archive_that_is_damaged_during_its_verification_replaces_no_othe
         let new = world.path().join("out").join(new.unwrap());
         flip(&new);
         if is_found_by_another {
-            world.run(&format!("col verify {}", new.display())).with(13);
+            world
+                .run(&format!("col verify {}", new.display()))
+                .exits(Exit::Difference);
         }
-        world.run(&words).with(13);
+        world.run(&words).exits(Exit::Difference);
         assert_eq!(is_marked_good(&new), Some(false));
         assert!(good.join("manifest.json").exists());
     }
@@ -274,10 +284,10 @@ fn an_encrypted_archive_that_is_damaged_during_its_verification_replaces_no_othe
 #[test]
 #[ignore = "thorough"]
 fn a_backup_does_not_lift_a_mark_that_was_set_after_it_read_the_archive() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = "col backup Article -o out --verify";
-    let undisturbed = World::with(30);
-    undisturbed.run(words).with(0);
+    let undisturbed = World::with_objects(30);
+    undisturbed.run(words).succeeds();
     let last = undisturbed.sandbox.count("", "") as u64;
     let out = world.path().join("out");
     let mut verify = world.command("col verify");
@@ -288,7 +298,7 @@ fn a_backup_does_not_lift_a_mark_that_was_set_after_it_read_the_archive() {
         verify.arg(archive);
         start(verify).wait();
     });
-    world.run(words).with(13);
+    world.run(words).exits(Exit::Difference);
     assert_eq!(
         is_marked_good(&last_archive(&world, "out", "")),
         Some(false)
@@ -300,9 +310,9 @@ fn before_drill(objects: usize, dimensions: usize, kind: (&str, &str)) -> (World
     let world = World::new(Settings::default());
     world.store().fill("Article", objects, dimensions, 1);
     let backup = "col backup Article -o out --format jsonl --part-size 10KB --workers 1 --verify";
-    world.run(backup).with(0);
+    world.run(backup).succeeds();
     let before = world.sandbox.count(kind.0, kind.1);
-    world.run(DRILL).with(0);
+    world.run(DRILL).succeeds();
     let requests = world.sandbox.count(kind.0, kind.1) - before;
     (world, requests as u64)
 }
@@ -326,7 +336,7 @@ fn a_resumed_drill_fails_if_a_file_that_it_has_compared_is_damaged() {
         kill(&world, DRILL, last, kind);
         let archive = last_archive(&world, "out", "");
         flip(&archive);
-        world.run(DRILL).with(13);
+        world.run(DRILL).exits(Exit::Difference);
         assert_drill_failed(&world, &archive);
     }
 }
@@ -338,25 +348,25 @@ fn damage_late_in_a_drill_is_marked() {
     let archive = last_archive(&world, "out", "");
     let damaged = archive.clone();
     world.at_request(last, LISTING, move || flip(&damaged));
-    world.run(DRILL).with(13);
+    world.run(DRILL).exits(Exit::Difference);
     assert_drill_failed(&world, &archive);
 }
 
 #[test]
 fn damage_that_a_comparison_finds_is_marked() {
-    let world = World::with(130);
-    world.run("col backup Article -o out --verify").with(0);
+    let world = World::with_objects(130);
+    world.run("col backup Article -o out --verify").succeeds();
     let archive = last_archive(&world, "out", "");
     flip(&archive);
     let words = format!("col diff {} Article", archive.display());
-    world.run(&words).with(13);
+    world.run(&words).exits(Exit::Difference);
     assert_eq!(is_marked_good(&archive), Some(false));
 }
 
 #[test]
 #[ignore = "thorough"]
 fn damage_that_a_resumed_restore_finds_in_a_holder_is_marked() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let mut definition = sample_definition("Shop");
     definition["multiTenancyConfig"] = json!({"enabled": true});
     world.store().create(&definition).unwrap();
@@ -374,7 +384,7 @@ fn damage_that_a_resumed_restore_finds_in_a_holder_is_marked() {
     let words = "col restore --from out --latest Shop --name Copy --verify --resume";
     kill(&world, words, 1, WRITE);
     flip(&holder);
-    world.run(words).with(8);
+    world.run(words).exits(Exit::Mismatch);
     assert_eq!(is_marked_good(&holder), Some(false));
     assert_ne!(is_marked_good(&newest), Some(false));
 }
@@ -384,21 +394,21 @@ const SECOND_COLLECTION: (&str, &str) = ("GET", "/v1/objects?class=Book");
 
 #[test]
 fn a_resumed_run_prunes_only_for_archives_that_are_still_intact() {
-    let world = World::with(130);
+    let world = World::with_objects(130);
     let words = format!("{NIGHT} -o out");
     world.store().fill("Book", 10, 4, 1);
-    world.run(&words).with(0);
+    world.run(&words).succeeds();
     let old = ["Article", "Book"].map(|name| last_archive(&world, "out", name));
     kill(&world, &words, 1, SECOND_COLLECTION);
     let mut all = world.archives("out").into_iter();
     let new = all.find(|it| it.starts_with("Article") && !old[0].ends_with(it));
     let new = world.path().join("out").join(new.unwrap());
     flip(&new);
-    world.run(&words).with(13);
+    world.run(&words).exits(Exit::Difference);
     assert_eq!(old.each_ref().map(|it| it.exists()), [true, false]);
     assert_eq!(is_marked_good(&new), Some(false));
     // The run does not count the damaged archive as done.
-    let ended = world.run(&words).with(0);
+    let ended = world.run(&words).succeeds();
     assert!(ended.stdout.contains("Article"), "{ended:#?}");
     assert!(
         !ended
@@ -410,7 +420,7 @@ fn a_resumed_run_prunes_only_for_archives_that_are_still_intact() {
 #[test]
 #[ignore = "thorough"]
 fn a_resumed_run_reads_an_archive_only_to_prune_and_skips_the_prune_if_it_cannot() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let bucket = ObjectStore::start();
     world.store().fill("Book", 10, 4, 1);
     let command = || {
@@ -426,7 +436,7 @@ fn a_resumed_run_reads_an_archive_only_to_prune_and_skips_the_prune_if_it_cannot
             let is_refused = !can_read && method.as_str() == "GET" && is_part(path);
             is_refused.then_some(StoreFault::Answer(403, "AccessDenied"))
         });
-        let ended = start(command()).wait().with(0);
+        let ended = start(command()).wait().succeeds();
         bucket.heal();
         assert_eq!(
             ended.stderr.contains("are not pruned"),
@@ -462,11 +472,11 @@ fn a_job_whose_archive_is_gone_is_named_with_both_ways_on() {
         (DRILL, true),
         (DRILL, false),
     ] {
-        let world = World::with(130);
+        let world = World::with_objects(130);
         if words.contains("--all") {
             world.store().fill("Book", 10, 4, 1);
         }
-        world.run("col backup --all -o out").with(0);
+        world.run("col backup --all -o out").succeeds();
         world.store().fill("Article", 130, 0, 1);
         let archive = last_archive(&world, "out", "Article");
         let aside = world.path().join("aside");
@@ -475,19 +485,21 @@ fn a_job_whose_archive_is_gone_is_named_with_both_ways_on() {
         kill(&world, &words, 1, WRITE);
         std::fs::rename(&archive, &aside).unwrap();
         let job = world.unfinished().unwrap();
-        let refused = world.run(&words).with(10);
+        let refused = world.run(&words).exits(Exit::NotFound);
         let cancel = printed(&refused, &format!("jobs cancel {job}"));
         for other in [
-            world.run(&format!("jobs resume {job}")).with(10),
+            world
+                .run(&format!("jobs resume {job}"))
+                .exits(Exit::NotFound),
             world.run("status"),
         ] {
             assert_eq!(printed(&other, "jobs cancel"), cancel, "{words}");
         }
         if is_put_back {
             std::fs::rename(&aside, &archive).unwrap();
-            world.run(&printed(&refused, "jobs resume")).with(0);
+            world.run(&printed(&refused, "jobs resume")).succeeds();
         } else {
-            world.run(&cancel).with(0);
+            world.run(&cancel).succeeds();
         }
         assert_eq!(world.unfinished(), None, "{words}");
     }
@@ -495,34 +507,37 @@ fn a_job_whose_archive_is_gone_is_named_with_both_ways_on() {
 
 #[test]
 fn the_hints_after_damage_name_the_command_that_lifts_the_mark() {
-    let world = World::with(130);
-    world.run("col backup Article -o out").with(0);
+    let world = World::with_objects(130);
+    world.run("col backup Article -o out").succeeds();
     let archive = last_archive(&world, "out", "");
     flip(&archive);
     let words = "col restore --from out --latest Article --name Copy --resume";
-    let verify = printed(&world.run(words).with(13), "col verify /");
+    let verify = printed(&world.run(words).exits(Exit::Difference), "col verify /");
     flip(&archive);
-    assert_eq!(printed(&world.run(words).with(10), "col verify"), verify);
-    world.run(&verify).with(0);
-    world.run(words).with(0);
+    assert_eq!(
+        printed(&world.run(words).exits(Exit::NotFound), "col verify"),
+        verify
+    );
+    world.run(&verify).succeeds();
+    world.run(words).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_resume_that_asks_for_another_flag_prints_how_to_use_it() {
-    let world = World::with(30);
-    world.run("col backup Article -o out").with(0);
+    let world = World::with_objects(30);
+    world.run("col backup Article -o out").succeeds();
     let archive = last_archive(&world, "out", "");
     let restore = &format!("col restore {} --name Copy --resume", archive.display());
     // The damage stops the job before it creates its collection.
     flip(&archive);
-    world.run(restore).with(13);
+    world.run(restore).exits(Exit::Difference);
     flip(&archive);
     world.store().fill("Copy", 5, 4, 2);
-    let refused = world.run(restore).with(7);
-    world.run(&printed(&refused, "jobs cancel")).with(0);
-    world.run(&format!("{restore} --merge --force")).with(0);
+    let refused = world.run(restore).exits(Exit::TargetRefused);
+    world.run(&printed(&refused, "jobs cancel")).succeeds();
+    world.run(&format!("{restore} --merge --force")).succeeds();
 
     let mut definition = sample_definition("Shop");
     definition["multiTenancyConfig"] = json!({"enabled": true});
@@ -534,8 +549,8 @@ fn a_resume_that_asks_for_another_flag_prints_how_to_use_it() {
     let clear = format!("col clear Shop --force --method by-id {SMALL} --resume");
     kill(&world, &clear, 2, DELETION);
     world.store().set_activity("Shop", "b", Activity::Cold);
-    let refused = world.run(&clear).with(7);
-    world.run(&printed(&refused, "jobs cancel")).with(0);
-    world.run(&format!("{clear} --activate-tenants")).with(0);
+    let refused = world.run(&clear).exits(Exit::TargetRefused);
+    world.run(&printed(&refused, "jobs cancel")).succeeds();
+    world.run(&format!("{clear} --activate-tenants")).succeeds();
     assert_eq!(world.store().dump("Shop"), []);
 }

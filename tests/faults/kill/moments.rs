@@ -52,15 +52,15 @@ fn check_backup(world: &World, ended: &Ended) {
         archive,
         "the archive's path alone is on stdout"
     );
-    world.run(&format!("col verify out/{archive}")).with(0);
+    world.run(&format!("col verify out/{archive}")).succeeds();
     world
         .run(&format!("col restore out/{archive} --name Copy"))
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 fn check_clear(world: &World, _: &Ended) {
-    let fresh = World::with(0);
+    let fresh = World::with_objects(0);
     assert_eq!(world.store().count("Article"), 0);
     assert_eq!(
         world.store().definition("Article"),
@@ -76,7 +76,7 @@ fn check_clear(world: &World, _: &Ended) {
 /// The number of requests in an undisturbed run.
 fn requests_of(case: &Case, snapshot: &Snapshot) -> u64 {
     let world = World::like(snapshot);
-    let ended = world.run(&format!("{} --resume", case.words)).with(0);
+    let ended = world.run(&format!("{} --resume", case.words)).succeeds();
     let requests = world.sandbox.requests().len() as u64;
     (case.check)(&world, &ended);
     requests
@@ -131,7 +131,7 @@ fn survive_all(case: &Case, snapshot: &Snapshot) {
 }
 
 fn collection() -> Snapshot {
-    World::with(OBJECTS).store().snapshot()
+    World::with_objects(OBJECTS).store().snapshot()
 }
 
 /// An archive of the collection in a separate folder.
@@ -141,7 +141,7 @@ fn archive(snapshot: &Snapshot) -> (tempfile::TempDir, PathBuf) {
     let output = folder.path().display();
     let ended = world
         .run(&format!("col backup Article -z -o {output}"))
-        .with(0);
+        .succeeds();
     (folder, ended.path())
 }
 
@@ -243,7 +243,7 @@ fn a_resume_creates_a_collection_that_was_deleted_before_a_kill() {
         };
         assert_eq!(world.store().collections(), expected, "{moment:?}");
         let job = world.unfinished().unwrap();
-        let ended = world.run(&format!("jobs resume {job}")).with(0);
+        let ended = world.run(&format!("jobs resume {job}")).succeeds();
         check_clear(&world, &ended);
     }
 }
@@ -251,7 +251,7 @@ fn a_resume_creates_a_collection_that_was_deleted_before_a_kill() {
 #[test]
 #[ignore = "thorough"]
 fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
-    let snapshot = World::with(4 * OBJECTS).store().snapshot();
+    let snapshot = World::with_objects(4 * OBJECTS).store().snapshot();
     let (_folder, archive) = archive(&snapshot);
     let mut clear = Case::clear("--method by-id --workers 2");
     clear.words = clear.words.replace("--batch-size 40", "--batch-size 10");
@@ -269,7 +269,7 @@ fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
         let ended = loop {
             let ended = world.run_killed(&words, request, kind, Moment::After);
             if ended.signal != Some(9) {
-                break ended.with(0);
+                break ended.succeeds();
             }
             kills += 1;
             assert!(kills < 40, "`{words}` gets nowhere");
@@ -286,7 +286,7 @@ fn a_job_that_is_killed_repeatedly_finishes_in_the_end() {
 /// The two runs start in different folders.
 #[test]
 fn a_job_is_resumed_from_any_folder() {
-    let world = World::with(OBJECTS);
+    let world = World::with_objects(OBJECTS);
     let words = "col backup Article -o out --batch-size 40 --verify";
     let pages = ("GET", "/v1/objects?class=Article&limit=40");
     world.run_killed(words, 3, pages, Moment::Before);
@@ -295,7 +295,7 @@ fn a_job_is_resumed_from_any_folder() {
     let job = world.unfinished().unwrap();
     let mut command = world.command(&format!("jobs resume {job}"));
     command.current_dir(&elsewhere);
-    let path = start(command).wait().with(0).path();
+    let path = start(command).wait().succeeds().path();
     let [archive] = world.archives("out").try_into().unwrap();
     assert_eq!(path, world.path().join("out").join(archive));
 }

@@ -10,14 +10,14 @@ fn kill_and_resume(world: &World, words: &str, kind: (&str, &str)) {
     let killed = world.run_killed(&words, 3, kind, Moment::After);
     assert_eq!(killed.signal, Some(9), "{killed:#?}");
     let job = world.unfinished().expect("an unfinished job");
-    let summary = world.run(&words).with(0).json().pop().unwrap();
+    let summary = world.run(&words).succeeds().json().pop().unwrap();
     assert_eq!(summary["jobs"][0]["job"], job.as_str());
     assert_eq!(world.unfinished(), None);
 }
 
 #[test]
 fn a_backup_and_its_restore_continue_after_a_kill() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let page = ("GET", "/v1/objects?class=Article&limit=10");
     kill_and_resume(&world, "col backup Article -o b", page);
     kill_and_resume(
@@ -30,14 +30,14 @@ fn a_backup_and_its_restore_continue_after_a_kill() {
 
 #[test]
 fn a_copy_continues_after_a_kill() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     kill_and_resume(&world, "col copy Article Copy", WRITE);
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn a_clear_continues_after_a_kill() {
-    let world = World::with(60);
+    let world = World::with_objects(60);
     let deletion = ("DELETE", "/v1/batch/objects");
     kill_and_resume(&world, "col clear Article --force --method by-id", deletion);
     assert_eq!(world.store().collections(), ["Article"]);

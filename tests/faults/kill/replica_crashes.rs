@@ -23,7 +23,7 @@ fn cluster(index: &str) -> World {
     store.create(&definition).unwrap();
     store.fill("Article", 30, 4, 1);
     let world = World::over(Settings::default(), store);
-    world.run("col backup Article").with(0);
+    world.run("col backup Article").succeeds();
     world
 }
 
@@ -41,7 +41,7 @@ fn batches(world: &World) -> Vec<String> {
 /// Runs the job. True if it has indexed everything again.
 #[track_caller]
 fn finish(world: &World, words: &str) -> bool {
-    let ended = world.run(words).with(0);
+    let ended = world.run(words).succeeds();
     assert_eq!(world.store().dump("Copy"), world.store().dump("Article"));
     assert_eq!(world.store().unfindable("Copy"), [], "{ended:#?}");
     ended.stderr.contains(ALL_AGAIN)

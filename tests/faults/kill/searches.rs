@@ -4,7 +4,7 @@ use elysiactl::sandbox::{
     Dumped, Fault, Object, ObjectFault, Rule, Settings, Store, When, sample_definition, sample_id,
 };
 use serde_json::{Value, json};
-use support::program::{Moment, World};
+use support::program::{Exit, Moment, World};
 
 const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
 const PATCH: (&str, &str) = ("PATCH", "/v1/objects/");
@@ -21,7 +21,7 @@ fn world_with(settings: Value, dimensions: usize, store: Store) -> (World, Strin
     store.create(&definition).unwrap();
     store.fill("Article", 30, dimensions, 1);
     let world = World::over(Settings::default(), store);
-    let archive = world.run("col backup Article -o out").with(0).path();
+    let archive = world.run("col backup Article -o out").succeeds().path();
     let restore = format!("col restore {} --name Copy {SMALL}", archive.display());
     (world, restore)
 }
@@ -80,7 +80,7 @@ fn a_batch_in_doubt_is_repeated_in_batches_even_if_the_repetition_is_cut() {
         let (world, restore) = world();
         cut(&world, 2, BATCH);
         cut(&world, second_cut, BATCH);
-        world.run(&restore).with(0);
+        world.run(&restore).succeeds();
         assert_usable(&world);
         assert_eq!(patches(&world), 0);
     }
@@ -100,7 +100,7 @@ fn resume_and_cancel_put_nudged_vectors_back() {
         assert_eq!(altered(&world).len(), 10);
         world
             .run(&format!("jobs {next} {}", world.unfinished().unwrap()))
-            .with(0);
+            .succeeds();
         assert_eq!(altered(&world), []);
         assert_eq!(world.store().unfindable("Copy"), []);
     }
@@ -121,7 +121,7 @@ fn a_merge_after_a_lost_journal_mends_equal_objects_although_it_is_killed() {
         let merge = format!("{restore} --merge --force --resume");
         assert_eq!(world.run_killed(&merge, number, PATCH, moment).code, None);
         assert_eq!(world.store().count("Copy"), 30);
-        world.run(&merge).with(0);
+        world.run(&merge).succeeds();
         assert_usable(&world);
     }
 }
@@ -135,7 +135,7 @@ fn verify_mends_only_the_holes_of_each_type_of_index() {
             lose_vectors(&world, None);
             let ended = world
                 .run(&format!("{restore} --verify --transport {transport}"))
-                .with(0);
+                .succeeds();
             assert!(
                 ended.stderr.contains("index lacked 3 objects;"),
                 "{ended:#?}"
@@ -150,7 +150,7 @@ fn verify_mends_only_the_holes_of_each_type_of_index() {
 #[ignore = "thorough"]
 fn a_vector_that_an_application_writes_during_the_mending_stays() {
     let (world, restore) = world();
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     let store = world.store().clone();
     let id = first(world.store(), 1)[0];
     store.unindex("Copy", "", &[id], None);
@@ -160,7 +160,7 @@ fn a_vector_that_an_application_writes_during_the_mending_stays() {
     let mut object = Object::clone(&store.object("Copy", "", id).unwrap());
     object.vector = Some([1.0, 0.0, 0.0, 0.0].into());
     store.put("Copy", "", id, Some(object.clone()));
-    world.run(&format!("{merge} --resume")).with(0);
+    world.run(&format!("{merge} --resume")).succeeds();
     assert_eq!(store.object("Copy", "", id).unwrap().vector, object.vector);
 }
 
@@ -173,11 +173,13 @@ fn objects_without_vectors_are_deleted_and_written_again_only_in_a_new_collectio
     world.at_request(1, FLUSH, move || {
         store.unindex_ids("Copy", "", &first(&store, 2))
     });
-    world.run(&format!("{restore} --verify")).with(0);
+    world.run(&format!("{restore} --verify")).succeeds();
     assert_usable(&world);
 
     world.store().unindex_ids("Copy", "", &ids);
-    let ended = world.run(&format!("{restore} --merge --force")).with(13);
+    let ended = world
+        .run(&format!("{restore} --merge --force"))
+        .exits(Exit::Difference);
     let finding = format!("missing from the index: 2 objects, such as {}", ids[0]);
     assert!(ended.stderr.contains(&finding), "{ended:#?}");
     assert_eq!(world.store().count("Copy"), 30);
@@ -194,7 +196,7 @@ fn objects_that_the_server_has_lost_are_written_again() {
             store.put("Copy", "", first(&store, 1)[0], None)
         });
         let copy = format!("col copy Article Copy {SMALL}");
-        world.run(if is_copy { &copy } else { &restore }).with(0);
+        world.run(if is_copy { &copy } else { &restore }).succeeds();
         assert_usable(&world);
     }
 }
@@ -208,7 +210,9 @@ fn an_object_that_a_catch_up_cannot_copy_does_not_count_as_lost() {
     faults.fail_object(sample_id("Article", 2, 0), ObjectFault::Refused);
     world.at_request(1, FLUSH, move || store.fill("Article", 2, 4, 2));
     cut(&world, 1, BATCH);
-    let ended = world.run("col copy Article Copy --catch-up").with(3);
+    let ended = world
+        .run("col copy Article Copy --catch-up")
+        .exits(Exit::Incomplete);
     assert!(!ended.stderr.contains("had lost"), "{ended:#?}");
     assert_eq!(world.store().count("Copy"), 31);
 }
@@ -217,7 +221,9 @@ fn an_object_that_a_catch_up_cannot_copy_does_not_count_as_lost() {
 fn without_the_wait_a_job_says_what_is_queued() {
     let (world, restore) = world();
     world.store().queue_vectors(0);
-    let ended = world.run(&format!("{restore} --no-wait-for-index")).with(0);
+    let ended = world
+        .run(&format!("{restore} --no-wait-for-index"))
+        .succeeds();
     assert!(ended.stderr.contains("not indexed yet: 30;"), "{ended:#?}");
 }
 
@@ -225,13 +231,15 @@ fn without_the_wait_a_job_says_what_is_queued() {
 fn a_job_waits_for_the_queue_unless_it_stalls() {
     let (world, restore) = world();
     world.store().queue_vectors(0);
-    let ended = world.run(&format!("{restore} --retry-for 200ms")).with(5);
+    let ended = world
+        .run(&format!("{restore} --retry-for 200ms"))
+        .exits(Exit::Exhausted);
     assert!(
         ended.stderr.contains("30 vectors in its queue"),
         "{ended:#?}"
     );
     world.store().queue_vectors(2);
-    world.run(&format!("{restore} --resume")).with(0);
+    world.run(&format!("{restore} --resume")).succeeds();
     assert_usable(&world);
     assert_eq!(patches(&world), 0);
 }
@@ -245,7 +253,7 @@ fn the_indexes_are_flushed_after_the_queue() {
     world.at_request(2, FLUSH, move || {
         tell.send(store.unfindable("Copy")).unwrap()
     });
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert_eq!(told.try_recv().unwrap(), []);
 }
 
@@ -267,7 +275,7 @@ fn a_move_waits_for_the_index_before_it_blocks_writes() {
     world.at_request(1, ("PUT", "/v1/aliases"), move || {
         tell.send(store.unfindable("Copy")).unwrap()
     });
-    world.run(MOVE).with(0);
+    world.run(MOVE).succeeds();
     assert_eq!(told.try_recv().unwrap(), []);
     assert_eq!(told_later.try_recv().unwrap(), []);
     assert_usable(&world);
@@ -290,7 +298,9 @@ fn an_alias_stays_if_the_target_cannot_be_mended() {
             .faults()
             .add(Rule::new(method, "/v1/objects/", When::Always, refusal));
     }
-    world.run(&format!("{MOVE} --verify")).with(13);
+    world
+        .run(&format!("{MOVE} --verify"))
+        .exits(Exit::Difference);
     assert_eq!(world.store().aliases()["Live"], "Article");
 }
 
@@ -299,14 +309,14 @@ fn a_quantizer_is_trained_and_the_indexes_are_flushed_last() {
     let settings = json!({"vectorIndexConfig": {"sq": {"enabled": true}}});
     let (world, _) = world_with(settings, 4, Store::new());
     world.store().train("Article");
-    let archive = world.run("col backup Article -o trained").with(0).path();
+    let archive = world.run("col backup Article -o trained").succeeds().path();
     let restore = format!("col restore {} --name Copy {SMALL}", archive.display());
     let store = world.store().clone();
     let (tell, told) = std::sync::mpsc::channel();
     world.at_request(2, FLUSH, move || {
         tell.send(store.compressed_shards("Copy")).unwrap()
     });
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     assert_eq!(told.try_recv().unwrap(), world.store().shards("Copy"));
 }
 
@@ -318,10 +328,12 @@ fn each_replica_is_checked_if_its_address_is_known() {
     let nodes = [1, 2, 3].map(|it| World::over(Settings::default(), world.store().node(it)));
     let urls = nodes.each_ref().map(|it| it.sandbox.url()).join(",");
     lose_vectors(&world, Some(3));
-    let ended = world.run(&format!("{restore} --node-url {urls}")).with(0);
+    let ended = world
+        .run(&format!("{restore} --node-url {urls}"))
+        .succeeds();
     assert!(!ended.stderr.contains("one by one"), "{ended:#?}");
     assert_usable(&world);
-    let ended = world.run(&format!("{restore} --merge --force")).with(0);
+    let ended = world.run(&format!("{restore} --merge --force")).succeeds();
     assert!(
         ended.stderr.contains("not checked one by one"),
         "{ended:#?}"
@@ -344,7 +356,7 @@ fn a_key_that_may_not_search_or_flush_is_told_so() {
             .add(Rule::new(method, path, When::Always, refusal));
     }
     cut(&world, 2, BATCH);
-    let ended = world.run(&restore).with(0);
+    let ended = world.run(&restore).succeeds();
     for words in ["not checked whether searches find", "were not flushed"] {
         assert!(ended.stderr.contains(words), "{ended:#?}");
     }
@@ -356,7 +368,7 @@ fn a_key_that_may_not_search_or_flush_is_told_so() {
 fn a_sync_that_mends_its_standby_does_not_take_that_for_a_promotion() {
     let (world, _) = world();
     let sync = "col copy Article Copy --sync";
-    world.run(sync).with(0);
+    world.run(sync).succeeds();
     world.store().fill("Article", 10, 4, 2);
     world.run_killed(sync, 1, BATCH, Moment::After);
     world
@@ -364,7 +376,7 @@ fn a_sync_that_mends_its_standby_does_not_take_that_for_a_promotion() {
         .unindex("Copy", "", &first(world.store(), 12), None);
     assert_eq!(world.run_killed(sync, 1, PATCH, Moment::After).code, None);
     for _ in 0..2 {
-        world.run(sync).with(0);
+        world.run(sync).succeeds();
         assert_usable(&world);
     }
 }
@@ -381,10 +393,14 @@ fn an_object_that_the_server_refuses_to_store_again_is_not_repaired() {
         store.unindex_ids("Copy", "", &ids);
         faults.fail_object(ids[0], ObjectFault::Refused);
     });
-    let ended = world.run(&format!("{restore} --verify")).with(13);
+    let ended = world
+        .run(&format!("{restore} --verify"))
+        .exits(Exit::Difference);
     assert!(ended.stderr.contains(&finding), "{ended:#?}");
 
     world.sandbox.faults().clear();
-    world.run(&format!("{restore} --verify --resume")).with(0);
+    world
+        .run(&format!("{restore} --verify --resume"))
+        .succeeds();
     assert_usable(&world);
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 use support::sample;
 
 const ANY_REQUEST: (&str, &str) = ("", "");
@@ -81,7 +81,7 @@ impl Data {
         store.advance_clock(std::time::Duration::from_hours(1));
         let world = World::over(Settings::default(), store);
         for words in prepare {
-            world.run(words).with(0);
+            world.run(words).succeeds();
         }
         world
     }
@@ -124,7 +124,7 @@ fn run_in_attempts(
     let world = data.world(prepare);
     let before = requests(&world);
     data.shorten_pages(&world);
-    world.run(words).with(0);
+    world.run(words).succeeds();
     let undisturbed = requests(&world) - before;
     let expected = verification(&world);
     let world = data.world(prepare);
@@ -159,7 +159,7 @@ fn run_in_attempts(
 /// alone.
 fn succeeds_in_attempts(data: Data, prepare: &[&str], words: &str) -> World {
     let ended = run_in_attempts(data, prepare, words, 2, |_, _| {});
-    ended.last.with(0);
+    ended.last.succeeds();
     let world = ended.world;
     assert_eq!(verification(&world), ended.expected);
     let untouched = data.world(&[]).store().tenants("Article");
@@ -223,7 +223,7 @@ fn a_differential_backup_ends_and_keeps_what_it_has_found() {
     let first = Data::NoTenants.world(&[]).store().dump("Article")[0].id;
     let delete = format!("col clear Article --ids {first} --force");
     let ended = run_in_attempts(Data::NoTenants, &[&words, &delete], &words, 2, |_, _| {});
-    let last = ended.last.with(0);
+    let last = ended.last.succeeds();
     let unchanged = sample::size("5,999", "11,999");
     let sentence = format!("0 objects stored, 1 deleted, {unchanged} unchanged");
     assert!(last.stderr.contains(&sentence), "{last:#?}");
@@ -303,7 +303,7 @@ fn the_listing_after_a_clear_continues() {
     assert_eq!(killed.signal, Some(9), "{killed:#?}");
     let before = world.sandbox.count(LISTING.0, LISTING.1);
     data.shorten_pages(&world);
-    world.run(words).with(0);
+    world.run(words).succeeds();
     assert_eq!(world.store().count("Article"), left);
     let listed = world.sandbox.count(LISTING.0, LISTING.1) - before;
     assert!(
@@ -336,7 +336,7 @@ fn the_listing_after_a_low_count_keeps_the_missing_objects() {
     assert_eq!(killed.signal, Some(9), "{killed:#?}");
     let before = world.sandbox.count(LISTING.0, LISTING.1);
     data.shorten_pages(&world);
-    let ended = world.run(words).with(3);
+    let ended = world.run(words).exits(Exit::Incomplete);
     assert!(
         ended
             .stderr
@@ -361,7 +361,7 @@ fn a_difference_in_the_target_outlasts_the_attempt_that_has_found_it() {
             }
         };
         let ended = run_in_attempts(data, prepare, words, 2, spoil);
-        let last = ended.last.with(13);
+        let last = ended.last.exits(Exit::Difference);
         assert!(last.stderr.contains(": `title`"), "{last:#?}");
         assert_eq!(verification(&ended.world)["different"], 1);
     }
@@ -381,7 +381,7 @@ fn a_difference_in_the_archive_outlasts_the_attempt_that_has_found_it() {
     };
     // The job that finds the difference is followed by one that lists and reads everything again.
     let ended = run_in_attempts(Data::NoTenants, &[], BACKUP, 6, spoil);
-    ended.last.with(0);
+    ended.last.succeeds();
     let sentence = "the archive differs from the collection";
     assert!(ended.said.contains(sentence), "{}", ended.said);
 }

@@ -6,7 +6,7 @@ use elysiactl::sandbox::{Settings, sample_definition};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use support::object_store::{ObjectStore, StoreFault};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 const PARTS: usize = 120;
 const BACKUP: &str = "col backup Article -o s3://backups/b --format jsonl --batch-size 10 --part-size 1KB --workers 1";
@@ -110,10 +110,10 @@ impl Site {
 fn the_checksums_are_verified_in_short_attempts() {
     // The plan must find out whether the vectorizer would compute vectors, before the job exists.
     let site = Site::new("text2vec-openai");
-    site.run(BACKUP).with(0);
+    site.run(BACKUP).succeeds();
     for more in ["", "--merge --on-conflict skip --force"] {
         site.finish(&format!("{RESTORE} --name Copy {more}"), PARTS / 3, 3)
-            .with(0);
+            .succeeds();
         site.world.assert_equal("Article", "Copy");
         let first = site.world.store().dump("Copy").swap_remove(0);
         site.world
@@ -126,7 +126,7 @@ fn the_checksums_are_verified_in_short_attempts() {
 #[ignore = "thorough"]
 fn a_resumed_check_finds_damage_before_anything_is_written() {
     let site = Site::new("none");
-    site.run(BACKUP).with(0);
+    site.run(BACKUP).succeeds();
     let last = site
         .bucket
         .keys()
@@ -139,7 +139,7 @@ fn a_resumed_check_finds_damage_before_anything_is_written() {
     std::fs::write(last, bytes).unwrap();
     let ended = site
         .finish(&format!("{RESTORE} --name Copy"), PARTS / 3, 2)
-        .with(13);
+        .exits(Exit::Difference);
     assert!(ended.stderr.contains("is damaged"), "{ended:#?}");
     assert_eq!(site.world.store().collections(), ["Article"]);
 }
@@ -148,11 +148,11 @@ fn a_resumed_check_finds_damage_before_anything_is_written() {
 #[ignore = "thorough"]
 fn selected_objects_are_checked_in_short_attempts() {
     let site = Site::new("text2vec-openai");
-    site.run(BACKUP).with(0);
+    site.run(BACKUP).succeeds();
     let words = format!("{RESTORE} --where views>30000");
-    site.run(&format!("{words} --name Whole")).with(0);
+    site.run(&format!("{words} --name Whole")).succeeds();
     site.finish(&format!("{words} --name Copy"), PARTS / 3, 3)
-        .with(0);
+        .succeeds();
     assert!((1..10 * PARTS).contains(&site.world.store().count("Copy")));
     site.world.assert_equal("Whole", "Copy");
 }
@@ -161,10 +161,10 @@ fn selected_objects_are_checked_in_short_attempts() {
 #[ignore = "thorough"]
 fn a_drill_measures_the_same_recall_in_short_attempts() {
     let site = Site::new("none");
-    site.run(BACKUP).with(0);
-    site.run(DRILL).with(0);
+    site.run(BACKUP).succeeds();
+    site.run(DRILL).succeeds();
     let expected = site.recalls();
-    site.finish(DRILL, PARTS / 2, 8).with(0);
+    site.finish(DRILL, PARTS / 2, 8).succeeds();
     assert_eq!(site.recalls(), expected);
 }
 
@@ -172,12 +172,12 @@ fn a_drill_measures_the_same_recall_in_short_attempts() {
 #[ignore = "thorough"]
 fn a_resumed_drill_reads_its_sample_of_an_encrypted_archive_again() {
     let site = Site::new("none");
-    let public = site.run("key new a.key").with(0).stdout;
+    let public = site.run("key new a.key").succeeds().stdout;
     site.run(&format!("{BACKUP} --encrypt-to {}", public.trim()))
-        .with(0);
+        .succeeds();
     let words = format!("{DRILL} --decrypt-with a.key");
-    site.run(&words).with(0);
+    site.run(&words).succeeds();
     let expected = site.recalls();
-    site.finish(&words, PARTS - 10, 13).with(0);
+    site.finish(&words, PARTS - 10, 13).succeeds();
     assert_eq!(site.recalls(), expected);
 }

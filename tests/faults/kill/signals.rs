@@ -3,7 +3,7 @@
 
 use elysiactl::sandbox::{Fault, Rule, When};
 use rustix::process::Signal;
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 const STOPPING: &str = "stopping: waiting for running requests; a second signal exits at once\n";
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=40");
@@ -21,7 +21,7 @@ fn hinted(ended: &Ended) -> String {
 
 /// Each verb with the request at which it is stopped, and the text about what is kept.
 fn verbs(world: &World) -> [(String, (&'static str, &'static str), &'static str); 3] {
-    let ended = world.run("col backup Article -o first").with(0);
+    let ended = world.run("col backup Article -o first").succeeds();
     let archive = ended.path().display().to_string();
     [
         (
@@ -44,15 +44,15 @@ fn verbs(world: &World) -> [(String, (&'static str, &'static str), &'static str)
 
 #[track_caller]
 fn finish(world: &World, command: &str, verb: &str) {
-    let untouched = World::with(230);
-    let ended = world.run(command).with(0);
+    let untouched = World::with_objects(230);
+    let ended = world.run(command).succeeds();
     match verb.split(' ').nth(1).unwrap() {
         "backup" => {
             world
                 .run(&format!("col verify {}", ended.path().display()))
-                .with(0);
+                .succeeds();
             let copied = format!("col restore {} --name Again", ended.path().display());
-            world.run(&copied).with(0);
+            world.run(&copied).succeeds();
             world.assert_equal("Article", "Again");
         }
         "restore" => world.assert_equal("Article", "Copy"),
@@ -69,14 +69,14 @@ fn finish(world: &World, command: &str, verb: &str) {
 #[ignore = "thorough"]
 fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resumes() {
     for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         for (verb, kind, kept) in verbs(&world) {
             let words = format!("{verb} --batch-size 40 --workers 2");
             let running = world.start_held(&words, 3, kind);
             running.signal(signal);
             running.says("stopping");
             world.sandbox.faults().clear();
-            let ended = running.wait().with(4);
+            let ended = running.wait().exits(Exit::Interrupted);
             assert_eq!(ended.stdout, "");
             let begin = ended.stderr.find(STOPPING).unwrap() + STOPPING.len();
             let last: Vec<&str> = ended.stderr[begin..].lines().collect();
@@ -103,8 +103,11 @@ fn the_first_signal_waits_for_running_requests_and_names_the_command_that_resume
 #[test]
 #[ignore = "thorough"]
 fn the_second_signal_exits_at_once_and_a_resume_finishes() {
-    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
-        let world = World::with(230);
+    for (signal, code) in [
+        (Signal::INT, Exit::SecondInterrupt),
+        (Signal::TERM, Exit::SecondTerminate),
+    ] {
+        let world = World::with_objects(230);
         for (verb, kind, _) in verbs(&world) {
             // A stop does not wait for a page, but for the count after the data.
             let (number, kind) = if kind == PAGES {
@@ -117,7 +120,7 @@ fn the_second_signal_exits_at_once_and_a_resume_finishes() {
             running.signal(signal);
             running.says("stopping");
             running.insist(signal);
-            let ended = running.wait().with(code);
+            let ended = running.wait().exits(code);
             world.sandbox.faults().clear();
             assert!(ended.stderr.ends_with(STOPPING), "{ended:#?}");
             let job = world.unfinished().unwrap();
@@ -128,7 +131,7 @@ fn the_second_signal_exits_at_once_and_a_resume_finishes() {
 
 #[test]
 fn a_hangup_is_ignored_under_nohup() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let plain = world.command("col backup Article -o out --batch-size 40 --workers 1");
     let mut command = world.command("");
     let program = plain.get_program().to_owned();
@@ -155,7 +158,7 @@ fn a_hangup_is_ignored_under_nohup() {
         .unwrap();
     running.signal(Signal::HUP);
     world.sandbox.faults().clear();
-    let ended = running.wait().with(0);
+    let ended = running.wait().succeeds();
     assert!(!ended.stderr.contains("stopping"), "{ended:#?}");
 }
 
@@ -175,7 +178,7 @@ fn a_job_can_be_resumed_after_reaching_the_limit_on_file_sizes() {
         };
         prlimit(Pid::from_raw(running.pid()), Resource::Fsize, limit).unwrap();
         world.sandbox.faults().clear();
-        let ended = running.wait().with(5);
+        let ended = running.wait().exits(Exit::Exhausted);
         assert!(ended.stderr.contains("file too large"), "{ended:#?}");
         assert!(ended.stderr.contains("limit on file sizes"), "{ended:#?}");
         let job = world.unfinished().unwrap();
@@ -185,12 +188,12 @@ fn a_job_can_be_resumed_after_reaching_the_limit_on_file_sizes() {
 
 #[test]
 fn the_limit_on_file_sizes_does_not_kill_a_run_that_fetches_its_checkpoint() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let words = "col backup Article -o out --batch-size 40 --checkpoint shared";
     world.run_killed(words, 3, PAGES, support::program::Moment::After);
     let listed = world
         .run("jobs ls --json --checkpoint shared")
-        .with(0)
+        .succeeds()
         .json();
     let usual = world.command("");
     let mut limited = world.command_of("/bin/sh");
@@ -215,12 +218,12 @@ fn the_limit_on_file_sizes_does_not_kill_a_run_that_fetches_its_checkpoint() {
 #[test]
 #[ignore = "thorough"]
 fn requests_that_exceed_the_grace_period_are_abandoned() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     for (verb, kind, _) in verbs(&world) {
         let words = format!("{verb} --batch-size 40 --workers 2 --grace 50ms");
         let running = world.start_held(&words, 3, kind);
         running.signal(Signal::TERM);
-        let ended = running.wait().with(4);
+        let ended = running.wait().exits(Exit::Interrupted);
         world.sandbox.faults().clear();
         finish(&world, &hinted(&ended), &verb);
     }
@@ -228,7 +231,7 @@ fn requests_that_exceed_the_grace_period_are_abandoned() {
 
 #[test]
 fn a_signal_is_handled_before_the_job_exists() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     for words in [
         "col backup Article -o out",
         "col clear Article --force",
@@ -241,7 +244,7 @@ fn a_signal_is_handled_before_the_job_exists() {
         };
         let running = world.start_held(&format!("{words} {grace}"), 1, ("GET", "/v1/meta"));
         running.signal(Signal::INT);
-        let ended = running.wait().with(4);
+        let ended = running.wait().exits(Exit::Interrupted);
         assert!(ended.stderr.contains("error: interrupted"), "{ended:#?}");
         world.sandbox.faults().clear();
         assert_eq!(world.unfinished(), None);
@@ -252,12 +255,12 @@ fn a_signal_is_handled_before_the_job_exists() {
 #[test]
 #[ignore = "thorough"]
 fn a_signal_is_handled_after_the_data() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     // The count after the data; the first one belongs to the plan.
     let words = "col backup Article -o out --grace 50ms";
     let running = world.start_held(words, 2, ("POST", "/v1/graphql"));
     running.signal(Signal::INT);
-    let ended = running.wait().with(4);
+    let ended = running.wait().exits(Exit::Interrupted);
     world.sandbox.faults().clear();
     finish(&world, &hinted(&ended), "col backup");
 }
@@ -265,7 +268,7 @@ fn a_signal_is_handled_after_the_data() {
 #[test]
 #[ignore = "thorough"]
 fn a_signal_ends_the_wait_for_an_unavailable_server() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let away = Fault::Status {
         status: 503,
         retry_after: Some(600),
@@ -280,7 +283,7 @@ fn a_signal_ends_the_wait_for_an_unavailable_server() {
     // Pages are read ahead, so the outage may begin before anything is written.
     running.says("batch 0 is committed");
     running.signal(Signal::TERM);
-    let ended = running.wait().with(4);
+    let ended = running.wait().exits(Exit::Interrupted);
     // The third page is requested while the second one is being written, and the signal may arrive before that is
     // finished.
     let kept = |objects: &str| {
@@ -296,8 +299,8 @@ fn a_signal_ends_the_wait_for_an_unavailable_server() {
 /// Looking for the archive has no grace period.
 #[test]
 fn a_restore_that_has_looked_for_its_archive_stops_once() {
-    let world = World::with(230);
-    world.run("col backup Article -o out").with(0);
+    let world = World::with_objects(230);
+    world.run("col backup Article -o out").succeeds();
     let running = world.start_held(
         "col restore --from out latest --name Copy --batch-size 40",
         3,
@@ -306,6 +309,6 @@ fn a_restore_that_has_looked_for_its_archive_stops_once() {
     running.signal(Signal::TERM);
     running.says("stopping");
     world.sandbox.faults().clear();
-    let ended = running.wait().with(4);
+    let ended = running.wait().exits(Exit::Interrupted);
     assert_eq!(ended.stderr.matches(STOPPING).count(), 1, "{ended:#?}");
 }

@@ -3,7 +3,7 @@
 use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_definition};
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Ended, Moment, Running, World};
+use support::program::{Ended, Exit, Moment, Running, World};
 
 type Request<'a> = (&'a str, &'a str);
 
@@ -15,7 +15,7 @@ const CLEAR: &str = "col clear Article --force";
 const MIGRATION: &str = "col copy Article Copy --switch-alias Live";
 
 fn with_alias() -> World {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     world.store().add_alias("Live", "Article");
     world
 }
@@ -41,14 +41,14 @@ fn interrupt(world: &World, running: Running) -> Ended {
     running.signal(Signal::INT);
     running.says("stopping");
     world.sandbox.faults().release();
-    running.wait().with(4)
+    running.wait().exits(Exit::Interrupted)
 }
 
 /// Stops a job at its last look at what `act` changes, which a rehearsal finds, and requires that the act is not sent.
 fn stopped_before(scene: impl Fn() -> World, words: &str, act: Request) -> (World, Ended) {
     let rehearsal = scene();
     let earlier = rehearsal.sandbox.requests().len();
-    rehearsal.run(words).with(0);
+    rehearsal.run(words).succeeds();
     let requests = rehearsal.sandbox.requests();
     let before = requests[earlier..]
         .iter()
@@ -85,7 +85,7 @@ fn is_blocked(world: &World) -> bool {
 fn follow_advice(world: &World, ended: &Ended, words: &str) {
     let (_, rest) = ended.stderr.rsplit_once(words).expect(&ended.stderr);
     let command = rest.split('`').find_map(|it| it.strip_prefix("elysiactl "));
-    world.run(command.unwrap()).with(0);
+    world.run(command.unwrap()).succeeds();
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn no_deletion_begins_after_a_signal() {
 fn a_stopped_restart_keeps_the_target() {
     let copy = "col copy Article Copy --batch-size 10 --workers 1";
     let scene = || {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         world.run_killed(copy, 3, BATCH, Moment::Before);
         world
     };
@@ -114,7 +114,7 @@ fn a_stopped_restart_keeps_the_target() {
 
 #[test]
 fn a_deleted_collection_is_recreated_despite_a_signal_and_a_fault() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let definition = world.store().definition("Article");
     // The first creation is that of the scratch collection.
     fail_once(&world, 2, ("POST", "/v1/schema"));
@@ -127,23 +127,23 @@ fn a_deleted_collection_is_recreated_despite_a_signal_and_a_fault() {
 #[test]
 #[ignore = "thorough"]
 fn a_refused_clear_does_not_deny_the_deletion_of_an_unfinished_one() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let store = world.store().clone();
     world.at_request(2, ("POST", "/v1/schema"), move || {
         store.create(&json!({"class": "Article"})).unwrap();
     });
-    world.run(CLEAR).with(7);
+    world.run(CLEAR).exits(Exit::TargetRefused);
     world
         .run(CLEAR)
-        .with(8)
+        .exits(Exit::Mismatch)
         .assert_says("kept: collection `Article` was deleted");
     for flags in ["", "--delete-schema"] {
-        let world = World::with(30);
+        let world = World::with_objects(30);
         let words = format!("{CLEAR} {flags}");
         world.run_killed(&words, 1, DELETION, Moment::After);
         world
             .run(&words)
-            .with(8)
+            .exits(Exit::Mismatch)
             .assert_says("may already be deleted");
     }
 }
@@ -153,7 +153,7 @@ fn a_refused_clear_does_not_deny_the_deletion_of_an_unfinished_one() {
 fn no_switch_begins_after_a_signal() {
     let scene = || {
         let world = with_alias();
-        world.run("col backup Article -o out").with(0);
+        world.run("col backup Article -o out").succeeds();
         world
     };
     let restore = "col restore --from out latest --name Copy --switch-alias Live --force";
@@ -249,7 +249,7 @@ fn a_second_signal_names_what_it_leaves() {
             cleanup,
         );
         running.insist(Signal::INT);
-        let ended = running.wait().with(130);
+        let ended = running.wait().exits(Exit::SecondInterrupt);
         ended.assert_says("to continue instead, run `elysiactl jobs resume ");
         follow_advice(&world, &ended, left);
         assert!(!is_blocked(&world));
@@ -260,10 +260,12 @@ fn a_second_signal_names_what_it_leaves() {
 #[test]
 #[ignore = "thorough"]
 fn a_refused_takeover_names_the_block() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let words = format!("{CLEAR} --backup-to out --block-writes --checkpoint shared --resume");
     world.run_killed(&words, 1, ("POST", "/v1/schema"), Moment::Before);
-    let ended = world.run(&format!("{words} --state-dir other")).with(8);
+    let ended = world
+        .run(&format!("{words} --state-dir other"))
+        .exits(Exit::Mismatch);
     assert!(is_blocked(&world));
     follow_advice(&world, &ended, "are still blocked");
     assert!(!is_blocked(&world));
@@ -278,14 +280,14 @@ fn a_refused_resume_names_the_block_and_gives_advice_that_works() {
         let pages = ("GET", "/v1/objects?class=Article&limit=7");
         world.run_killed(&words, 4, pages, Moment::Before);
         world.store().set_activity("Article", "b", Activity::Cold);
-        let ended = world.run(&words).with(7);
+        let ended = world.run(&words).exits(Exit::TargetRefused);
         assert!(is_blocked(&world));
         ended.assert_says("hint: activate the inactive tenants");
         if cancels {
             follow_advice(&world, &ended, "are still blocked");
         } else {
             world.store().set_activity("Article", "b", Activity::Hot);
-            world.run(&words).with(0);
+            world.run(&words).succeeds();
         }
         assert!(!is_blocked(&world));
     }

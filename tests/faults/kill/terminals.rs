@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use elysiactl::sandbox::{Fault, Rule, When};
 use rustix::process::{Pid, Signal, kill_process};
-use support::program::{Pty, World};
+use support::program::{Exit, Pty, World};
 
 const PAGES: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=40");
 const BACKUP: &str = "col backup Article -o out --batch-size 40 --workers 1";
@@ -84,7 +84,7 @@ fn is_blocked(world: &World) -> bool {
 #[test]
 fn a_closed_terminal_and_a_pair_of_signals_are_one_stop() {
     for second in [Signal::HUP, Signal::INT] {
-        let world = World::with(90);
+        let world = World::with_objects(90);
         let pty = Pty::open();
         let command = backup(&world, "--block-writes --rate 10/s");
         let mut job = Job::start(command, &pty);
@@ -102,7 +102,7 @@ fn a_closed_terminal_and_a_pair_of_signals_are_one_stop() {
 #[test]
 fn a_closed_terminal_does_not_fail_a_backup() {
     for flags in ["--verify", "--json"] {
-        let world = World::with(90);
+        let world = World::with_objects(90);
         let pty = Pty::open();
         let mut job = start_held(&world, backup(&world, flags), &pty, PAGES);
         drop(pty);
@@ -116,7 +116,7 @@ fn a_closed_terminal_does_not_fail_a_backup() {
 #[test]
 fn a_paused_terminal_holds_up_no_work_and_gets_every_line_in_order() {
     for flags in ["", "--json --log-file /dev/stderr"] {
-        let world = World::with(90);
+        let world = World::with_objects(90);
         let pty = Pty::open();
         pty.set_paused(true);
         let mut job = Job::start(backup(&world, &format!("--block-writes {flags}")), &pty);
@@ -140,7 +140,7 @@ fn a_paused_terminal_holds_up_no_work_and_gets_every_line_in_order() {
 #[test]
 #[ignore = "thorough"]
 fn a_paused_terminal_extends_neither_a_block_nor_the_grace_period() {
-    let world = World::with(400);
+    let world = World::with_objects(400);
     let pty = Pty::open();
     pty.set_paused(true);
     let flags = "--block-writes --block-writes-at-most 1s --grace 50ms";
@@ -160,7 +160,7 @@ fn a_paused_terminal_extends_neither_a_block_nor_the_grace_period() {
 #[test]
 #[ignore = "thorough"]
 fn a_second_signal_does_not_wait_for_a_paused_terminal() {
-    let world = World::with(90);
+    let world = World::with_objects(90);
     let pty = Pty::open();
     let mut job = start_held(&world, backup(&world, "--grace 10m"), &pty, PAGES);
     pty.set_paused(true);
@@ -174,12 +174,12 @@ fn a_second_signal_does_not_wait_for_a_paused_terminal() {
 #[test]
 #[ignore = "thorough"]
 fn hangups_neither_end_the_process_nor_kill_its_hook() {
-    let world = World::with(90);
+    let world = World::with_objects(90);
     let mut command = world.command(&format!("{BACKUP} --rate 10/s -v"));
     command.args(["--on-failure", "/bin/sh -c '/bin/sleep 1; : > bad'"]);
     let running = support::program::start(command);
     running.says("started:");
     running.insist(Signal::HUP);
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     assert!(has_file(&world, "bad"));
 }

@@ -5,7 +5,7 @@ use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Fault, RequestInfo, Rule, Settings, When, sample_definition};
 use rustix::process::Signal;
 use serde_json::json;
-use support::program::{Ended, Moment, World};
+use support::program::{Ended, Exit, Moment, World};
 
 /// The pages of a comparison; the jobs here use pages of 40 objects.
 const COMPARED: (&str, &str) = ("GET", "/v1/objects?class=Article&limit=100");
@@ -39,12 +39,14 @@ fn cut_short_at(world: &World, cut: Cut, words: &str, kind: (&str, &str), nth: u
             let gone = When::Nth(nth..=u64::MAX);
             let rule = Rule::new(kind.0, kind.1, gone, Fault::ResetBefore);
             world.sandbox.faults().add(rule);
-            world.run(&format!("{words} --retry-for 1ms")).with(5)
+            world
+                .run(&format!("{words} --retry-for 1ms"))
+                .exits(Exit::Exhausted)
         }
         Cut::Stopped => {
             let running = world.start_held(words, nth, kind);
             running.signal(Signal::TERM);
-            running.wait().with(4)
+            running.wait().exits(Exit::Interrupted)
         }
     };
     world.sandbox.faults().clear();
@@ -98,7 +100,7 @@ fn said(ended: &Ended, cut: Cut, undone: &str, kept: &str, job: &str) {
 #[ignore = "thorough"]
 fn after_an_interrupted_comparison_a_backup_is_compared_but_not_read_again() {
     for cut in CUTS {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         let ended = cut_short(&world, cut, BACKUP, COMPARED);
         let [archive] = world.archives("out").try_into().unwrap();
         let job = world.unfinished().unwrap();
@@ -113,7 +115,10 @@ fn after_an_interrupted_comparison_a_backup_is_compared_but_not_read_again() {
         let pages = ("GET", "/v1/objects?class=Article&limit=40");
         let (ended, read_again) = requests_of(&world, &format!("{BACKUP} --resume"), pages);
         assert_eq!(read_again, 0, "{cut:?}");
-        assert_eq!(ended.with(0).path().file_name().unwrap(), archive.as_str());
+        assert_eq!(
+            ended.succeeds().path().file_name().unwrap(),
+            archive.as_str()
+        );
         assert_eq!(report(&world, "backup")["verification"]["objects"], 230);
         assert_eq!(world.hidden("out"), [""; 0]);
         assert_eq!(world.unfinished(), None);
@@ -124,15 +129,15 @@ fn after_an_interrupted_comparison_a_backup_is_compared_but_not_read_again() {
 #[ignore = "thorough"]
 fn after_an_interrupted_comparison_a_restore_is_compared_but_not_written_again() {
     for cut in CUTS {
-        let world = World::with(230);
-        let archive = world.run("col backup Article -o out").with(0).path();
+        let world = World::with_objects(230);
+        let archive = world.run("col backup Article -o out").succeeds().path();
         let words = format!(
             "col restore {} --name Copy --batch-size 40 --verify",
             world.path().join(archive).display()
         );
         // The check of the indexes reads the collection first.
         let undisturbed = World::new(Settings::default());
-        undisturbed.run(&words).with(0);
+        undisturbed.run(&words).succeeds();
         let last = undisturbed.sandbox.count(READ_BACK.0, READ_BACK.1) as u64;
         let ended = cut_short_at(&world, cut, &words, READ_BACK, last);
         let job = world.unfinished().unwrap();
@@ -156,7 +161,7 @@ fn after_an_interrupted_comparison_a_restore_is_compared_but_not_written_again()
 #[test]
 #[ignore = "thorough"]
 fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     cut_short(&world, Cut::Lost, BACKUP, COMPARED);
     let [archive] = world.archives("out").try_into().unwrap();
     let path = world.path().join("out").join(&archive);
@@ -164,27 +169,35 @@ fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
-    let ended = world.run(&format!("{BACKUP} --resume")).with(13);
-    world.run("backups check --from out --max-age 1h").with(13);
+    let ended = world
+        .run(&format!("{BACKUP} --resume"))
+        .exits(Exit::Difference);
+    world
+        .run("backups check --from out --max-age 1h")
+        .exits(Exit::Difference);
     // A good verification removes the mark of damage.
     bytes[middle] ^= 1;
     std::fs::write(&path, bytes).unwrap();
     world
         .run(&format!("col verify out/{}", world.archives("out")[0]))
-        .with(0);
-    world.run("backups check --from out --max-age 1h").with(0);
+        .succeeds();
+    world
+        .run("backups check --from out --max-age 1h")
+        .succeeds();
     assert!(ended.stderr.contains(" is damaged: "), "{ended:#?}");
     assert_eq!(report(&world, "backup")["exit_code"], 13);
     assert_eq!((world.unfinished(), world.hidden("out")), (None, vec![]));
     // The next night makes a new backup.
-    world.run(&format!("{BACKUP} --resume")).with(0);
+    world.run(&format!("{BACKUP} --resume")).succeeds();
 
     let path = world.at(&format!("out/{}", world.archives("out").pop().unwrap()));
     let restore = format!("col restore {path} --name Copy --verify");
     cut_short(&world, Cut::Lost, &restore, READ_BACK);
     // Another client changes the restored collection.
     world.store().fill("Copy", 1, 4, 9);
-    let ended = world.run(&format!("{restore} --resume")).with(13);
+    let ended = world
+        .run(&format!("{restore} --resume"))
+        .exits(Exit::Difference);
     let sentence = "is in the collection, but not in the archive";
     assert!(ended.stderr.contains(sentence), "{ended:#?}");
     assert_eq!(world.unfinished(), None);
@@ -192,11 +205,13 @@ fn a_difference_found_by_the_next_run_ends_the_job_with_exit_code_13() {
 
 #[test]
 fn an_archive_that_is_missing_before_its_comparison_gives_exit_code_13() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     cut_short(&world, Cut::Lost, BACKUP, COMPARED);
     let [archive] = world.archives("out").try_into().unwrap();
     std::fs::remove_file(world.path().join("out").join(&archive)).unwrap();
-    let ended = world.run(&format!("{BACKUP} --resume")).with(13);
+    let ended = world
+        .run(&format!("{BACKUP} --resume"))
+        .exits(Exit::Difference);
     let words = format!("there is no archive `out/{archive}`");
     assert!(ended.stderr.contains(&words), "{ended:#?}");
     assert_eq!((world.unfinished(), world.hidden("out")), (None, vec![]));
@@ -214,7 +229,7 @@ fn a_comparison_whose_result_is_lost_is_not_a_success() {
         ),
         (None, "the result of `verify` is missing"),
     ] {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         cut_short(&world, Cut::Lost, BACKUP, COMPARED);
         let state = StateDir::open(&world.state_dir()).unwrap();
         let folder = state.open_job(&world.jobs()[0].job).unwrap();
@@ -225,11 +240,13 @@ fn a_comparison_whose_result_is_lost_is_not_a_success() {
         };
         opened.store.append(&[step.into()]).unwrap();
         drop((opened.store, folder));
-        let ended = world.run(&format!("{BACKUP} --resume")).with(9);
+        let ended = world
+            .run(&format!("{BACKUP} --resume"))
+            .exits(Exit::JournalDamaged);
         assert!(ended.stderr.contains(words), "{ended:#?}");
         assert!(world.unfinished().is_some() && ended.stdout.is_empty());
         // The archive is complete. Starting over creates another one.
-        world.run(&format!("{BACKUP} --restart")).with(0);
+        world.run(&format!("{BACKUP} --restart")).succeeds();
         assert_eq!(world.archives("out").len(), 2);
     }
 }
@@ -238,11 +255,13 @@ fn a_comparison_whose_result_is_lost_is_not_a_success() {
 #[test]
 #[ignore = "thorough"]
 fn a_recreated_collection_is_not_compared_which_gives_exit_code_3() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     cut_short(&world, Cut::Lost, BACKUP, COMPARED);
-    world.run("col rm Article --force").with(0);
+    world.run("col rm Article --force").succeeds();
     world.store().fill("Article", 230, 4, 1);
-    let ended = world.run(&format!("{BACKUP} --resume")).with(3);
+    let ended = world
+        .run(&format!("{BACKUP} --resume"))
+        .exits(Exit::Incomplete);
     let words = "the archive was not compared with the collection: collection `Article` was deleted and re-created";
     assert!(ended.stderr.contains(words), "{ended:#?}");
     assert_eq!(world.unfinished(), None);
@@ -251,7 +270,7 @@ fn a_recreated_collection_is_not_compared_which_gives_exit_code_3() {
 #[test]
 #[ignore = "thorough"]
 fn a_resumed_run_may_be_the_first_with_verify() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let plain = BACKUP.replace(" --verify", "");
     let pages = ("GET", "/v1/objects?class=Article&limit=40");
     world.run_killed(&plain, 3, pages, Moment::Before);
@@ -264,7 +283,7 @@ fn a_resumed_run_may_be_the_first_with_verify() {
     let path = ended.path();
     let restore = format!("col restore {} --name Copy --resume", path.display());
     world.run_killed(&restore, 1, ("PUT", "/v1/schema"), Moment::Before);
-    world.run(&restore).with(0);
+    world.run(&restore).succeeds();
     let (ended, pages) = requests_of(&world, &format!("{restore} --verify"), READ_BACK);
     assert!(ended.code == Some(0) && pages > 0, "{ended:#?}");
     assert_eq!(report(&world, "restore")["verification"]["objects"], 230);
@@ -272,14 +291,14 @@ fn a_resumed_run_may_be_the_first_with_verify() {
 
 #[test]
 fn cancelling_a_job_before_its_comparison_keeps_the_archive() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     cut_short(&world, Cut::Lost, BACKUP, COMPARED);
     let [archive] = world.archives("out").try_into().unwrap();
-    let refused = world.run(BACKUP).with(8);
+    let refused = world.run(BACKUP).exits(Exit::Mismatch);
     let kept = format!("  kept: the archive `out/{archive}` is finished\n");
     assert!(refused.stderr.contains(&kept), "{refused:#?}");
     let job = world.unfinished().unwrap();
-    let ended = world.run(&format!("jobs cancel {job}")).with(0);
+    let ended = world.run(&format!("jobs cancel {job}")).succeeds();
     let words = format!("job {job} is deleted; its finished archive is kept\n");
     assert!(ended.stderr.ends_with(&words), "{ended:#?}");
     assert_eq!(
@@ -300,7 +319,7 @@ fn world_of_sleepers() -> World {
         .flat_map(|name| (1..4).map(|id| object(name, id)));
     let document = json!({"schema": definition, "objects": objects.collect::<Vec<_>>()});
     std::fs::write(world.path().join("tenants.json"), document.to_string()).unwrap();
-    world.run("col restore tenants.json").with(0);
+    world.run("col restore tenants.json").succeeds();
     for name in &names[2..] {
         world.store().set_activity("Article", name, Activity::Cold);
     }
@@ -314,7 +333,7 @@ fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
     let words = format!("{BACKUP} --activate-tenants");
     let undisturbed = world_of_sleepers();
     let earlier = undisturbed.sandbox.requests().len();
-    undisturbed.run(&words).with(0);
+    undisturbed.run(&words).succeeds();
     let mut requests = undisturbed.sandbox.requests().split_off(earlier);
     // The last two changes of tenants open and close the last window of the comparison.
     for _ in 0..2 {
@@ -330,7 +349,7 @@ fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
         let is_put_back = world.store().tenants("Article") == before;
         // A killed run cannot deactivate the tenants, so the next run does it first.
         assert_eq!(is_put_back, !matches!(cut, Cut::Killed(_)), "{cut:?}");
-        world.run(&format!("{words} --resume")).with(0);
+        world.run(&format!("{words} --resume")).succeeds();
         assert_eq!(report(&world, "backup")["verification"]["objects"], 60);
         assert_eq!(world.store().tenants("Article"), before);
         assert_eq!((world.unfinished(), world.archives("out").len()), (None, 1));
@@ -341,11 +360,11 @@ fn tenants_activated_for_a_comparison_are_always_deactivated_again() {
 #[test]
 #[ignore = "thorough"]
 fn a_finished_archive_stays_when_its_job_is_lost() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     cut_short(&world, Cut::Killed(Moment::Before), BACKUP, COMPARED);
     std::fs::remove_dir_all(world.state_dir()).unwrap();
     let [archive] = world.archives("out").try_into().unwrap();
-    let ended = world.run(&format!("{BACKUP} --resume")).with(0);
+    let ended = world.run(&format!("{BACKUP} --resume")).succeeds();
     assert!(!ended.stderr.contains("warning"), "{ended:#?}");
     assert!(world.archives("out").contains(&archive));
     assert_eq!(
@@ -360,7 +379,7 @@ const CLEAR: &str = "col clear Article --force --method by-id --batch-size 40 --
 #[ignore = "thorough"]
 fn an_interrupted_backup_before_a_clear_is_resumed_and_compared() {
     for cut in CUTS {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         let ended = cut_short(&world, cut, CLEAR, COMPARED);
         if !matches!(cut, Cut::Killed(_)) {
             let last = "  kept: nothing was deleted\n  hint: run the same command with --resume to continue the backup and then clear\n";
@@ -370,12 +389,12 @@ fn an_interrupted_backup_before_a_clear_is_resumed_and_compared() {
         // The finished archive does not contain later objects, so a new one is made.
         world.store().fill("Article", 240, 4, 1);
         let snapshot = world.store().snapshot();
-        world.run(&format!("{CLEAR} --resume")).with(0);
+        world.run(&format!("{CLEAR} --resume")).succeeds();
         assert_eq!(world.store().count("Article"), 0);
         let [_, archive] = world.archives("out").try_into().unwrap();
         world
             .run(&format!("col restore out/{archive} --name Copy"))
-            .with(0);
+            .succeeds();
         let before = World::like(&snapshot);
         assert!(world.store().dump("Copy") == before.store().dump("Article"));
     }
@@ -389,41 +408,43 @@ fn a_resumed_clear_keeps_the_archive_of_its_first_run() {
         ("by-id", ("DELETE", "/v1/batch/objects")),
         ("recreate", ("POST", "/v1/schema")),
     ] {
-        let world = World::with(230);
+        let world = World::with_objects(230);
         let words = CLEAR.replace("by-id", method);
         let ended = world.run_killed(&words, 2, kind, Moment::Before);
         assert_eq!(ended.signal, Some(9));
         let archives = world.archives("out");
-        let ended = world.run(&format!("{words} --resume")).with(0);
+        let ended = world.run(&format!("{words} --resume")).succeeds();
         assert_eq!(world.archives("out"), archives, "{ended:#?}");
         assert_eq!((archives.len(), world.store().count("Article")), (1, 0));
-        let definition = World::with(0).store().definition("Article");
+        let definition = World::with_objects(0).store().definition("Article");
         assert_eq!(world.store().definition("Article"), definition);
     }
 }
 
 #[test]
 fn a_resume_does_not_back_up_the_rest_of_a_clear_that_started_without_a_backup() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let plain = CLEAR.replace(" --backup-to out", "");
     world.run_killed(&plain, 2, ("DELETE", "/v1/batch/objects"), Moment::Before);
-    let ended = world.run(&format!("{CLEAR} --resume")).with(8);
+    let ended = world
+        .run(&format!("{CLEAR} --resume"))
+        .exits(Exit::Mismatch);
     let words = "without a backup; a backup now would be incomplete\n  \
                  hint: leave --backup-to out to continue, or pass --restart to start over\n";
     assert!(ended.stderr.ends_with(words), "{ended:#?}");
     assert_eq!(world.archives("out"), [""; 0]);
-    world.run(&format!("{plain} --resume")).with(0);
+    world.run(&format!("{plain} --resume")).succeeds();
     assert_eq!(world.store().count("Article"), 0);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_clear_that_cannot_spare_new_objects_does_not_advise_deletion_by_id() {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let store = world.store().clone();
     world.at_request(1, COMPARED, move || store.fill("Article", 240, 4, 1));
     let words = CLEAR.replace("--method by-id", "--delete-schema");
-    let ended = world.run(&words).with(13);
+    let ended = world.run(&words).exits(Exit::Difference);
     ended.assert_says("stop all writes to the collection, then run the command again\n");
 }
 
@@ -434,7 +455,7 @@ fn objects_added_during_the_backup_are_not_cleared() {
     for method in ["by-id", "recreate"] {
         // Before the comparison, and before its last page, which proves the end of the collection.
         for page in [1, 2] {
-            let world = World::with(230);
+            let world = World::with_objects(230);
             let store = world.store().clone();
             world.at_request(page, COMPARED, move || store.fill("Article", 240, 4, 1));
             let words = CLEAR.replace("by-id", method);
@@ -461,7 +482,7 @@ fn objects_added_during_the_backup_are_not_cleared() {
             };
             assert_eq!(ended.code, Some(code), "{ended:#?}");
             assert!(ended.stderr.contains(end), "{ended:#?}");
-            world.run(&words).with(0);
+            world.run(&words).succeeds();
             assert_eq!(world.store().count("Article"), 0);
         }
     }
@@ -474,17 +495,17 @@ fn objects_added_after_the_comparison_are_not_cleared() {
     let is = |request: &RequestInfo, (method, path): (&str, &str)| {
         request.method == method && request.path.starts_with(path)
     };
-    let world = World::with(230);
-    world.run(CLEAR).with(0);
+    let world = World::with_objects(230);
+    world.run(CLEAR).succeeds();
     let requests = world.sandbox.requests();
     let compared = requests.iter().rposition(|one| is(one, COMPARED)).unwrap();
     let counts = requests[..compared].iter().filter(|one| is(one, COUNT));
     let next = counts.count() as u64 + 1;
 
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let store = world.store().clone();
     world.at_request(next, COUNT, move || store.fill("Article", 233, 4, 1));
-    let ended = world.run(CLEAR).with(3);
+    let ended = world.run(CLEAR).exits(Exit::Incomplete);
     assert_eq!(world.store().count("Article"), 233, "{ended:#?}");
     let words = "not deleted: 233 objects created or changed after the start of the job";
     assert!(ended.stderr.contains(words), "{ended:#?}");
@@ -511,7 +532,7 @@ fn a_clear_keeps_the_states_of_tenants_that_its_killed_backup_had_activated() {
         );
         let activation = ("PUT", "/v1/schema/Article/tenants");
         world.run_killed(&clear, 1, activation, support::program::Moment::After);
-        world.run(&clear).with(0);
+        world.run(&clear).succeeds();
         assert_eq!(
             (store.tenants("Article"), store.dump("Article")),
             (before, vec![])

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use support::object_store::StoreFault;
-use support::program::{Running, start};
+use support::program::{Exit, Running, start};
 
 use super::site::{ARCHIVES, CHECKPOINT, Site};
 use super::*;
@@ -19,7 +19,7 @@ fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), chec
         if first.code.is_some() {
             println!("{done} of {done} crash points: {words}");
             assert!(request > 30, "{first:#?}");
-            first.with(0);
+            first.succeeds();
             return check();
         }
         let again = match site.unfinished() {
@@ -52,15 +52,15 @@ fn a_backup_with_inactive_tenants_continues_on_any_machine() {
 #[test]
 #[ignore = "thorough"]
 fn an_encrypted_differential_continues_on_any_machine() {
-    let site = Site::of(World::with(40));
+    let site = Site::of(World::with_objects(40));
     for name in ["a", "index"] {
-        let public = site.run(&format!("key new {name}.key")).with(0).stdout;
+        let public = site.run(&format!("key new {name}.key")).succeeds().stdout;
         std::fs::write(site.world.at(&format!("{name}.pub")), public).unwrap();
     }
     let words = format!(
         "col backup Article -o {ARCHIVES} --differential --encrypt-to @a.pub --index-key index.key --batch-size 2"
     );
-    site.run(&format!("{words} {CHECKPOINT}")).with(0);
+    site.run(&format!("{words} {CHECKPOINT}")).succeeds();
     for old in &site.world.store().dump(ARTICLE)[..6] {
         set_property(site.world.store(), old, "title", "changed".into());
     }
@@ -89,7 +89,7 @@ fn an_encrypted_differential_continues_on_any_machine() {
 fn a_restore_with_references_continues_on_any_machine() {
     let source = shop(24);
     let archive = source.run("col backup Article -o b --activate-tenants");
-    let archive = source.path().join(archive.with(0).path());
+    let archive = source.path().join(archive.succeeds().path());
     let site = Site::of(World::new(Settings::default()));
     let store = site.world.store();
     let empty = site.world.store().snapshot();
@@ -108,7 +108,7 @@ fn a_restore_with_references_continues_on_any_machine() {
 #[test]
 #[ignore = "thorough"]
 fn a_copy_that_blocks_writes_continues_on_any_machine() {
-    let site = Site::of(World::with(30));
+    let site = Site::of(World::with_objects(30));
     let store = site.world.store();
     let before = site.world.store().snapshot();
     let prepare = || {
@@ -126,7 +126,7 @@ fn a_copy_that_blocks_writes_continues_on_any_machine() {
 #[test]
 #[ignore = "thorough"]
 fn a_clear_continues_on_any_machine_by_either_method() {
-    let site = Site::of(World::with(30));
+    let site = Site::of(World::with_objects(30));
     let store = site.world.store();
     let before = site.world.store().snapshot();
     let definition = store.definition(ARTICLE);
@@ -163,7 +163,7 @@ fn kill_until(site: &Site, words: &str, is_far_enough: impl Fn() -> bool) {
 #[test]
 #[ignore = "thorough"]
 fn anybody_can_unblock_a_collection_whose_machine_is_gone() {
-    let site = Site::of(World::with(200));
+    let site = Site::of(World::with_objects(200));
     let store = site.world.store();
     let words =
         format!("col backup Article -o {ARCHIVES} --block-writes --batch-size 10 {CHECKPOINT}");
@@ -171,15 +171,18 @@ fn anybody_can_unblock_a_collection_whose_machine_is_gone() {
         !store.read_only_shards(ARTICLE).is_empty()
     });
     let job = site.unfinished().unwrap();
-    let shown = site.run(&format!("jobs show {job} {CHECKPOINT}")).with(0);
+    let shown = site
+        .run(&format!("jobs show {job} {CHECKPOINT}"))
+        .succeeds();
     assert!(
         shown.stdout.contains("writes to `Article` are blocked"),
         "{shown:#?}"
     );
-    site.run(&format!("jobs cancel {job} {CHECKPOINT}")).with(0);
+    site.run(&format!("jobs cancel {job} {CHECKPOINT}"))
+        .succeeds();
     assert_eq!(store.read_only_shards(ARTICLE), [""; 0]);
     assert_eq!(site.jobs(), [Value::Null; 0]);
-    site.run(&format!("jobs prune {CHECKPOINT}")).with(0);
+    site.run(&format!("jobs prune {CHECKPOINT}")).succeeds();
     let mut keys = site.store.keys();
     keys.retain(|key| key.starts_with("jobs/") || key.contains("_full_"));
     assert_eq!(keys, [""; 0]);
@@ -188,13 +191,13 @@ fn anybody_can_unblock_a_collection_whose_machine_is_gone() {
 #[test]
 #[ignore = "thorough"]
 fn a_killed_clear_by_re_creation_is_taken_over_only_by_its_id() {
-    let site = Site::of(World::with(30));
+    let site = Site::of(World::with_objects(30));
     let words = format!("col clear Article --force --resume {CHECKPOINT}");
     kill_until(&site, &words, || site.unfinished().is_some());
     let before = site.bucket();
-    let refused = site.run(&words).with(8);
+    let refused = site.run(&words).exits(Exit::Mismatch);
     assert!(site.bucket() == before && site.world.store().count(ARTICLE) == 30);
-    site.run(&printed(&refused, "jobs resume")).with(0);
+    site.run(&printed(&refused, "jobs resume")).succeeds();
     assert_eq!(site.world.store().count(ARTICLE), 0);
 }
 
@@ -210,14 +213,16 @@ fn the_printed_command_continues_where_the_job_has_stopped_and_runs_no_recorded_
     let words = "col backup Article -o b --checkpoint shared --batch-size 5 --api-key-file key";
     let mut command = site.command(words);
     command.args(["--on-success", "touch hook-with-s3cret"]);
-    let stopped = site.signal_at(command, 40, Signal::TERM).with(4);
+    let stopped = site
+        .signal_at(command, 40, Signal::TERM)
+        .exits(Exit::Interrupted);
     let world = &site.world;
-    let resumed = site.run(&printed(&stopped, "jobs resume")).with(0);
+    let resumed = site.run(&printed(&stopped, "jobs resume")).succeeds();
     resumed.assert_says("resumed: ");
     assert!(!resumed.stderr.contains(", 0 of 400"), "{resumed:#?}");
     assert_eq!(
         site.digest(&resumed.path().display().to_string(), ""),
-        Site::of(World::with(400)).expected_digest()
+        Site::of(World::with_objects(400)).expected_digest()
     );
     assert!(!world.path().join("hook-with-s3cret").exists());
     let found = std::process::Command::new("grep")
@@ -230,7 +235,7 @@ fn the_printed_command_continues_where_the_job_has_stopped_and_runs_no_recorded_
 #[test]
 #[ignore = "thorough"]
 fn a_run_continues_on_any_machine_and_its_nights_do_not_pile_up() {
-    let site = Site::of(World::with(20));
+    let site = Site::of(World::with_objects(20));
     site.world.store().fill("Book", 200, 4, 2);
     let night = format!("col backup --all -o {ARCHIVES} --batch-size 10 --resume {CHECKPOINT}");
     let has_one = || {
@@ -248,7 +253,9 @@ fn a_run_continues_on_any_machine_and_its_nights_do_not_pile_up() {
             break;
         }
     }
-    site.run(&night).with(0).assert_says("`Article` is skipped");
+    site.run(&night)
+        .succeeds()
+        .assert_says("`Article` is skipped");
     assert_eq!(site.archives().len(), 2);
     let in_checkpoint = || {
         site.store
@@ -257,9 +264,9 @@ fn a_run_continues_on_any_machine_and_its_nights_do_not_pile_up() {
             .filter(|key| key.starts_with("jobs/"))
             .count()
     };
-    site.run(&night).with(0);
+    site.run(&night).succeeds();
     let after_two = (in_checkpoint(), site.jobs().len());
-    site.run(&night).with(0);
+    site.run(&night).succeeds();
     assert_eq!((in_checkpoint(), site.jobs().len()), after_two);
     assert_eq!(site.archives().len(), 6);
 }
@@ -284,37 +291,37 @@ fn blocking_while_the_store_fails(site: &Site, flags: &str, fault: StoreFault) -
 
 #[test]
 fn a_signal_ends_the_block_although_the_store_is_silent() {
-    let site = Site::of(World::with(2000));
+    let site = Site::of(World::with_objects(2000));
     let running = blocking_while_the_store_fails(&site, "", StoreFault::Silence);
     running.signal(Signal::TERM);
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
     assert_eq!(site.world.store().read_only_shards(ARTICLE), [""; 0]);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_job_gives_up_on_its_checkpoint_and_ends_the_block() {
-    let site = Site::of(World::with(2000));
+    let site = Site::of(World::with_objects(2000));
     let running = blocking_while_the_store_fails(&site, "--retry-for 1s", StoreFault::SlowDown);
-    let ended = running.wait().with(5);
+    let ended = running.wait().exits(Exit::Exhausted);
     assert_eq!(site.world.store().read_only_shards(ARTICLE), [""; 0]);
     site.store.heal();
     site.run(&format!(
         "{} --rate 9000/s --batch-size 500",
         printed(&ended, "jobs resume")
     ))
-    .with(0);
+    .succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_backup_without_the_flag_leaves_the_archive_and_names_the_checkpoint() {
-    let site = Site::of(World::with(200));
+    let site = Site::of(World::with_objects(200));
     let words = format!("col backup Article -o {ARCHIVES} --batch-size 10");
     let has_parts = || site.store.keys().iter().any(|key| key.contains("/part-"));
     kill_until(&site, &format!("{words} {CHECKPOINT}"), has_parts);
-    let other = site.run(&words).with(0);
-    let resumed = site.run(&printed(&other, "jobs resume")).with(0);
+    let other = site.run(&words).succeeds();
+    let resumed = site.run(&printed(&other, "jobs resume")).succeeds();
     resumed.assert_says("resumed: ");
     assert_eq!(site.archives().len(), 2);
 }

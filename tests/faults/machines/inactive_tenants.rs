@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use elysiactl::sandbox::{Fault, Rule, When};
-use support::program::Moment;
+use support::program::{Exit, Moment};
 
 use super::partitions::{FINISH, task};
 use super::site::Site;
@@ -50,7 +50,7 @@ fn library(store: Store, factor: usize) -> World {
 
 fn archive(source: &World, name: &str) -> String {
     let words = format!("col backup {name} -o out --activate-tenants");
-    let path = source.path().join(source.run(&words).with(0).path());
+    let path = source.path().join(source.run(&words).succeeds().path());
     path.display().to_string()
 }
 
@@ -97,7 +97,7 @@ fn a_restore_with_references_activates_few_tenants_wherever_it_is_killed() {
             } else {
                 first
             }
-            .with(0);
+            .succeeds();
             assert_same(&source, &target, &NAMES);
             assert!(most() <= FEW, "{} at {kind:?} {number}", most());
             if !was_killed {
@@ -119,7 +119,7 @@ fn copies_syncs_and_drills_activate_few_tenants() {
     ] {
         let words = format!("col copy Author {name} --activate-tenants {flags}");
         source.run_killed(&words, 3, BATCH, Moment::After);
-        source.run(&format!("{words} --resume")).with(0);
+        source.run(&format!("{words} --resume")).succeeds();
         source.assert_equal("Author", name);
         assert_eq!(
             source.store().tenants(name),
@@ -129,7 +129,7 @@ fn copies_syncs_and_drills_activate_few_tenants() {
     archive(&source, "Author");
     source
         .run("backups drill --from out --same-cluster")
-        .with(0);
+        .succeeds();
     assert!(most() <= FEW, "{}", most());
 }
 
@@ -148,7 +148,7 @@ fn a_tenant_that_is_activated_in_the_source_is_caught_up() {
     source
         .store()
         .put("Author", "t03", deleted.unwrap().id, None);
-    source.run(words).with(0);
+    source.run(words).succeeds();
     source.assert_equal("Author", "Copy");
 }
 
@@ -163,7 +163,7 @@ fn replicas_of_inactive_tenants_get_every_object() {
     source.at_request(3, BATCH, move || store.set_deaf(3, false));
     source
         .run(&format!("col restore {archive} --name Copy"))
-        .with(0);
+        .succeeds();
     assert_eq!(source.store().replica(3).count("Copy"), 60);
     assert!(most() <= FEW, "{}", most());
 }
@@ -176,16 +176,16 @@ fn an_interrupted_merge_never_deactivates_a_tenant_of_applications() {
     let merge = format!("{restore} --merge --force --verify");
     for way in ["--resume", "--restart", "cancel"] {
         let target = World::new(Settings::default());
-        target.run(&format!("{restore} --tenant t03")).with(0);
+        target.run(&format!("{restore} --tenant t03")).succeeds();
         let store = target.store();
         let most = watch(&target);
         store.set_activity("Author", "t03", Activity::Hot);
         target.run_killed(&merge, 3, BATCH, Moment::After);
         if way == "cancel" {
             let job = target.unfinished().unwrap();
-            target.run(&format!("jobs cancel {job}")).with(0);
+            target.run(&format!("jobs cancel {job}")).succeeds();
         } else {
-            target.run(&format!("{merge} {way}")).with(0);
+            target.run(&format!("{merge} {way}")).succeeds();
             assert!(store.dump("Author") == source.store().dump("Author"));
         }
         assert_eq!(store.tenants("Author")["t03"], Activity::Hot);
@@ -202,14 +202,14 @@ fn an_interrupted_merge_never_deactivates_a_tenant_of_applications() {
 fn shares_deactivate_the_tenants_that_they_have_filled() {
     let source = library(Store::new(), 1);
     let backup = "col backup Author -o b --format jsonl --activate-tenants --batch-size 5";
-    let archive = source.path().join(source.run(backup).with(0).path());
+    let archive = source.path().join(source.run(backup).succeeds().path());
     let words = format!("col restore {} --verify", archive.display());
     let site = Site::of(World::new(Settings::default()));
     let most = watch(&site.world);
     for index in 0..2 {
-        site.run(&task(&words, index, 2)).with(0);
+        site.run(&task(&words, index, 2)).succeeds();
     }
-    site.run(FINISH).with(0);
+    site.run(FINISH).succeeds();
     assert_same(&source, &site.world, &["Author"]);
     assert!(most() <= FEW + 3, "{}", most());
 }
@@ -233,7 +233,7 @@ fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_refere
         let url = target.sandbox.url();
         let copy =
             format!("col copy Article Author --to {url} --activate-tenants --resume {tenants}");
-        let failed = source.run(&copy).with(6);
+        let failed = source.run(&copy).exits(Exit::SourceRefused);
         failed.assert_says("1 of 2 collections are complete");
 
         source.sandbox.faults().clear();
@@ -244,7 +244,7 @@ fn a_group_copy_that_partly_fails_can_still_activate_the_tenants_that_its_refere
             let is_active = store.tenants("Author")["t01"] == Activity::Hot;
             seen.store(is_active.into(), Ordering::Relaxed);
         });
-        source.run(&format!("{copy} --workers 1")).with(0);
+        source.run(&format!("{copy} --workers 1")).succeeds();
         assert_eq!(needed.load(Ordering::Relaxed), 1, "{tenants}");
         for name in NAMES {
             assert_eq!(
@@ -267,7 +267,7 @@ fn tenants_that_identify_the_target_of_a_copy_are_deactivated_after_a_kill() {
         assert_ne!(active(world.store(), "Copy"), 0);
         world
             .run(&format!("jobs {way} {}", world.unfinished().unwrap()))
-            .with(0);
+            .succeeds();
         assert_eq!(active(world.store(), "Copy"), 0, "{way}");
     }
 }
@@ -294,7 +294,7 @@ fn a_tenant_that_is_activated_to_put_vectors_back_is_deactivated_after_a_kill() 
         Moment::After,
     );
     assert_eq!(active(target.store(), "Author"), 1);
-    target.run(&cancel).with(0);
+    target.run(&cancel).succeeds();
     assert_eq!(active(target.store(), "Author"), 0);
 }
 
@@ -304,7 +304,7 @@ fn a_restart_has_a_job_wherever_it_is_killed() {
     let world = library(Store::new(), 1);
     world
         .run("col copy Author Copy --activate-tenants --tenant t20")
-        .with(0);
+        .succeeds();
     let copy = "col copy Author Copy --activate-tenants --merge --force";
     world.run_killed(copy, 1, BATCH, Moment::After);
     let old = world.unfinished().unwrap();
@@ -340,7 +340,7 @@ fn a_restart_has_a_job_wherever_it_is_killed() {
 
     // As after a kill between the creation of the new job and the deletion of the old one.
     std::fs::rename(saved, folder).unwrap();
-    world.run(&format!("{copy} --resume")).with(0);
+    world.run(&format!("{copy} --resume")).succeeds();
     assert_eq!(world.unfinished(), None);
     assert!(world.jobs().iter().all(|it| it.job.to_string() != old));
     assert!(world.store().dump("Copy") == world.store().dump("Author"));

@@ -6,6 +6,8 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use support::program::Exit;
+
 use super::partitions::{FINISH, archive_of, task};
 use super::site::{ARCHIVES, CHECKPOINT, Site};
 use super::*;
@@ -47,10 +49,10 @@ fn assert_has_yielded(late: &Ended, request: usize) {
 #[test]
 #[ignore = "thorough"]
 fn a_late_task_of_a_backup_changes_nothing_in_the_archive() {
-    let expected = Site::of(World::with(24)).expected_digest();
+    let expected = Site::of(World::with_objects(24)).expected_digest();
     let words = format!("col backup Article -o {ARCHIVES} --batch-size 6");
     sweep("a task of a backup", 83, |request| {
-        let site = Site::of(World::with(24));
+        let site = Site::of(World::with_objects(24));
         let words = task(&words, 0, 1);
         let Ok(late) = site.suspend_at(&words, request) else {
             return false;
@@ -58,7 +60,7 @@ fn a_late_task_of_a_backup_changes_nothing_in_the_archive() {
         // Its pages end elsewhere, so it writes other parts.
         let second = site.run(&words.replace("size 6", "size 5"));
         assert_has_yielded(&second, request);
-        site.run(FINISH).with(0);
+        site.run(FINISH).succeeds();
         assert_has_yielded(&late.continue_to_its_end(), request);
         let [archive] = &site.archives()[..] else {
             panic!("request {request}: {:#?}", site.store.keys());
@@ -104,7 +106,7 @@ fn a_late_task_of_a_restore_changes_nothing_in_the_collection() {
 #[test]
 #[ignore = "thorough"]
 fn only_a_command_that_continues_the_job_takes_it_from_a_living_process() {
-    let site = Site::of(World::with(300));
+    let site = Site::of(World::with_objects(300));
     let words = format!("col backup Article -o {ARCHIVES} --batch-size 5 {CHECKPOINT}");
     let Ok(first) = site.suspend_at(&words, 120) else {
         panic!("it has ended");
@@ -113,19 +115,19 @@ fn only_a_command_that_continues_the_job_takes_it_from_a_living_process() {
     assert!(site.unfinished().is_some());
     let before = site.bucket();
     site.run(&words)
-        .with(11)
+        .exits(Exit::Locked)
         .assert_says("is in use by process");
     site.run(&format!("{words} --resume --skip-vectors"))
-        .with(8);
+        .exits(Exit::Mismatch);
     site.run(&format!("{words} --resume --url http://localhost:1"))
-        .with(8);
+        .exits(Exit::Mismatch);
     assert!(site.bucket() == before);
     site.run(&format!("{words} --resume"))
-        .with(0)
+        .succeeds()
         .assert_says("taking the job over");
     first
         .continue_to_its_end()
-        .with(11)
+        .exits(Exit::Locked)
         .assert_says("has taken the job over");
     let [archive] = &site.archives()[..] else {
         panic!()

@@ -26,8 +26,8 @@ fn a_restore_of_many_collections_continues_on_any_machine() {
         }
         let contents = || Vec::from_iter(store.collections().iter().map(|it| store.dump(it)));
         let expected = contents();
-        site.run("key new a.key").with(0);
-        site.run("col backup --all -o all").with(0);
+        site.run("key new a.key").succeeds();
+        site.run("col backup --all -o all").succeeds();
         store.restore(&Store::new().snapshot());
 
         let restore = format!("col restore --all --from all --verify --resume {CHECKPOINT} {key}");
@@ -35,7 +35,7 @@ fn a_restore_of_many_collections_continues_on_any_machine() {
         for request in (600..).step_by(300) {
             let ended = site.run_until(&restore, request, Signal::KILL);
             if ended.code.is_some() {
-                ended.with(0);
+                ended.succeeds();
                 break;
             }
             kills_with_packs += usize::from(has_record_of_version(&site, version));
@@ -44,7 +44,7 @@ fn a_restore_of_many_collections_continues_on_any_machine() {
         assert_eq!(contents(), expected);
         // Only the packs of the finished job can identify the collections.
         site.run(&restore)
-            .with(0)
+            .succeeds()
             .assert_says("everything is restored");
     }
 }

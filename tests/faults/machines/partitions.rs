@@ -2,7 +2,7 @@
 
 use elysiactl::sandbox::ObjectFault;
 use rustix::process::Signal;
-use support::program::start;
+use support::program::{Exit, start};
 
 use super::site::{ARCHIVES, CHECKPOINT, Site};
 use super::*;
@@ -16,7 +16,7 @@ pub fn task(words: &str, index: u32, count: u32) -> String {
 /// A folder archive of the shop with several parts.
 pub fn archive_of(source: &World) -> String {
     let words = "col backup Article -o b --format jsonl --activate-tenants --batch-size 6";
-    let archive = source.path().join(source.run(words).with(0).path());
+    let archive = source.path().join(source.run(words).succeeds().path());
     archive.display().to_string()
 }
 
@@ -39,7 +39,7 @@ fn sweep(site: &Site, words: &str, latest_start: usize, prepare: impl Fn(), chec
                     "request {request}: {ended:#?}"
                 );
             }
-            site.run(FINISH).with(0);
+            site.run(FINISH).succeeds();
             check();
             if !was_killed {
                 println!("{done} of {done} crash points of task {killed}: {words}");
@@ -89,7 +89,7 @@ fn a_restore_is_one_collection_wherever_a_task_is_killed() {
 fn all_at_once(site: &Site, words: &str, count: u32) -> Vec<Ended> {
     let started = (0..count).map(|index| start(site.command(&task(words, index, count))));
     let started: Vec<_> = started.collect();
-    let ended = started.into_iter().map(|it| it.wait().with(0)).collect();
+    let ended = started.into_iter().map(|it| it.wait().succeeds()).collect();
     site.delete("jobs");
     ended
 }
@@ -100,7 +100,7 @@ fn tasks_that_start_together_make_an_encrypted_base_and_its_differential_and_res
     let site = Site::of(shop(90));
     let store = site.world.store();
     for name in ["a", "index"] {
-        let public = site.run(&format!("key new {name}.key")).with(0).stdout;
+        let public = site.run(&format!("key new {name}.key")).succeeds().stdout;
         std::fs::write(site.world.at(&format!("{name}.pub")), public).unwrap();
     }
     let night = format!(
@@ -123,7 +123,7 @@ fn tasks_that_start_together_make_an_encrypted_base_and_its_differential_and_res
     );
     let before = store.dump(ARTICLE);
     let tenants = store.tenants(ARTICLE);
-    site.run("col rm Article --force").with(0);
+    site.run("col rm Article --force").succeeds();
     all_at_once(
         &site,
         &format!("col restore {differential} --decrypt-with a.key --verify"),
@@ -150,7 +150,7 @@ fn shares_that_merge_into_tenants_do_not_take_each_other_for_strangers() {
 #[test]
 #[ignore = "thorough"]
 fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_shares() {
-    let site = Site::of(World::with(120));
+    let site = Site::of(World::with_objects(120));
     std::fs::write(site.world.at("hook"), "echo >> ran\n").unwrap();
     let words =
         format!("col backup Article -o {ARCHIVES} --verify --keep-last 1 --metrics-file m.prom");
@@ -160,15 +160,15 @@ fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_sha
         start(command).wait()
     };
     let read = |name: &str| std::fs::read_to_string(site.world.at(name)).unwrap_or_default();
-    site.run(&words).with(0);
+    site.run(&words).succeeds();
     std::fs::remove_file(site.world.at("m.prom")).unwrap();
     let old = site.archives();
     for index in [2, 0, 2] {
-        let ended = with_hook(&task(&words, index, 4)).with(0);
+        let ended = with_hook(&task(&words, index, 4)).succeeds();
         ended.assert_says("is not finished");
         assert_eq!(ended.stdout, "");
     }
-    let missing = with_hook(FINISH).with(5);
+    let missing = with_hook(FINISH).exits(Exit::Exhausted);
     missing.assert_says("2 of 4 shares are missing: 1, 3");
     let [job] = &site.jobs()[..] else { panic!() };
     let done = job["objects_done"].as_u64().unwrap();
@@ -183,10 +183,10 @@ fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_sha
     watching.shows("2 of 4 shares done");
     let as_json = start(site.command(&format!("jobs watch night --json {CHECKPOINT}")));
     as_json.prints();
-    with_hook(&task(&words, 3, 4)).with(0);
-    let last = with_hook(&task(&words, 1, 4)).with(0);
-    assert!(watching.wait().with(0).stdout.contains("120 objects"));
-    let status = &lines(&as_json.wait().with(0), "status")[0];
+    with_hook(&task(&words, 3, 4)).succeeds();
+    let last = with_hook(&task(&words, 1, 4)).succeeds();
+    assert!(watching.wait().succeeds().stdout.contains("120 objects"));
+    let status = &lines(&as_json.wait().succeeds(), "status")[0];
     assert_eq!(
         json!([
             status["kind"],
@@ -198,17 +198,20 @@ fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_sha
     );
     assert_eq!(site.archives(), [last.stdout.trim()]);
     assert!(read("m.prom").contains("last_success_timestamp_seconds{"));
-    assert_eq!(with_hook(FINISH).with(0).stdout, last.stdout);
+    assert_eq!(with_hook(FINISH).succeeds().stdout, last.stdout);
     assert_eq!(read("ran"), "\n");
 }
 
 #[test]
 #[ignore = "thorough"]
 fn the_command_that_finish_prints_does_the_missing_shares() {
-    let site = Site::of(World::with(50));
-    site.run(&task("col backup Article -o b", 1, 3)).with(0);
-    let missing = site.run(FINISH).with(5);
-    let archive = site.run(&printed(&missing, "jobs resume")).with(0).path();
+    let site = Site::of(World::with_objects(50));
+    site.run(&task("col backup Article -o b", 1, 3)).succeeds();
+    let missing = site.run(FINISH).exits(Exit::Exhausted);
+    let archive = site
+        .run(&printed(&missing, "jobs resume"))
+        .succeeds()
+        .path();
     assert_eq!(
         site.digest(&archive.display().to_string(), ""),
         site.expected_digest()
@@ -218,7 +221,7 @@ fn the_command_that_finish_prints_does_the_missing_shares() {
 #[test]
 #[ignore = "thorough"]
 fn rejected_objects_of_all_shares_make_the_job_incomplete() {
-    let site = Site::of(World::with(24));
+    let site = Site::of(World::with_objects(24));
     let archive = archive_of(&site.world);
     let store = site.world.store();
     let words = format!("col restore {archive} --name Other");
@@ -228,12 +231,14 @@ fn rejected_objects_of_all_shares_make_the_job_incomplete() {
             .faults()
             .fail_object(old.id, ObjectFault::Refused);
     }
-    site.run(&task(&words, 0, 2)).with(0);
-    let last = site.run(&format!("{} --json", task(&words, 1, 2))).with(3);
+    site.run(&task(&words, 0, 2)).succeeds();
+    let last = site
+        .run(&format!("{} --json", task(&words, 1, 2)))
+        .exits(Exit::Incomplete);
     let file = lines(&last, "summary")[0]["rejects_files"][0].clone();
     let rejects = std::fs::read_to_string(file.as_str().unwrap()).unwrap();
     assert_eq!((rejects.lines().count(), store.count("Other")), (4, 20));
-    site.run(FINISH).with(3);
+    site.run(FINISH).exits(Exit::Incomplete);
 }
 
 #[test]
@@ -253,24 +258,25 @@ fn cancelling_undoes_what_a_killed_share_has_changed_and_frees_the_run_id() {
             break;
         }
     }
-    site.run(&format!("jobs cancel night {CHECKPOINT}")).with(0);
+    site.run(&format!("jobs cancel night {CHECKPOINT}"))
+        .succeeds();
     assert_eq!(store.tenants(ARTICLE)["b"], Activity::Cold);
     assert!(site.store.keys().iter().all(|key| !key.contains("_full_")));
-    site.run(&task(&words, 1, 2)).with(0);
-    site.run(&task(&words, 0, 2)).with(0);
+    site.run(&task(&words, 1, 2)).succeeds();
+    site.run(&task(&words, 0, 2)).succeeds();
     assert_eq!(site.digest(&site.archives()[0], ""), site.expected_digest());
 }
 
 #[test]
 #[ignore = "thorough"]
 fn the_requests_to_the_store_grow_with_the_number_of_shares_and_not_faster() {
-    let site = Site::of(World::with(96));
+    let site = Site::of(World::with_objects(96));
     let requests = |count: u32| {
         site.empty_bucket();
         site.store.requests();
         for index in 0..count {
             let words = task(&format!("col backup Article -o {ARCHIVES}"), index, count);
-            site.run(&words).with(0);
+            site.run(&words).succeeds();
         }
         site.store.requests().len()
     };

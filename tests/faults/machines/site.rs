@@ -145,7 +145,7 @@ impl Site {
     /// The jobs in the checkpoint.
     pub fn jobs(&self) -> Vec<Value> {
         lines(
-            &self.run(&format!("jobs ls --json {CHECKPOINT}")).with(0),
+            &self.run(&format!("jobs ls --json {CHECKPOINT}")).succeeds(),
             "job",
         )
     }
@@ -160,20 +160,23 @@ impl Site {
     pub fn archives(&self) -> Vec<String> {
         let listed = self.run(&format!("backups ls --from {ARCHIVES} --json"));
         let path = |it: &Value| format!("{ARCHIVES}/{}", it["file"].as_str().unwrap());
-        lines(&listed.with(0), "backup").iter().map(path).collect()
+        lines(&listed.succeeds(), "backup")
+            .iter()
+            .map(path)
+            .collect()
     }
 
     /// The digest of an archive that is whole. A part that is not in the manifest is damage.
     #[track_caller]
     pub fn digest(&self, archive: &str, flags: &str) -> Value {
         let ended = self.run(&format!("col verify {archive} --json {flags}"));
-        lines(&ended.with(0), "verification")[0]["digest"].clone()
+        lines(&ended.succeeds(), "verification")[0]["digest"].clone()
     }
 
     /// The digest of a backup in one process, without a checkpoint.
     pub fn expected_digest(&self) -> Value {
         let ended = self.run("col backup Article -o plain --activate-tenants");
-        self.digest(&ended.with(0).path().display().to_string(), "")
+        self.digest(&ended.succeeds().path().display().to_string(), "")
     }
 
     /// Deletes the checkpoint and the archives.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use elysiactl::sandbox::{Fault, Rule, When};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 use crate::network::tls_gateway::{Control, Gateway, file};
 
@@ -22,7 +22,7 @@ struct Site {
 
 impl Site {
     fn new(transport: &str) -> Site {
-        let world = World::with(OBJECTS);
+        let world = World::with_objects(OBJECTS);
         let gateway = Gateway::start();
         install(world.path(), "names");
         std::fs::copy(file("authority.pem"), world.at("ca.pem")).unwrap();
@@ -74,7 +74,7 @@ fn jobs_wait_for_a_certificate_that_is_wrong_for_a_while() {
         let site = Site::new(transport);
         for (words, requests) in [(BACKUP, PAGES), (RESTORE, BATCHES)] {
             site.during(requests, |gateway, _| gateway.expire_for(3));
-            site.run(words).with(0);
+            site.run(words).succeeds();
         }
         site.world.assert_equal("Article", "Copy");
     }
@@ -85,22 +85,24 @@ fn jobs_wait_for_a_certificate_that_is_wrong_for_a_while() {
 fn a_certificate_that_stays_wrong_is_never_accepted_and_leaves_a_job_to_resume() {
     for transport in ["rest", "grpc"] {
         let site = Site::new(transport);
-        site.run(BACKUP).with(0);
+        site.run(BACKUP).succeeds();
         site.during(BATCHES, |gateway, _| gateway.expire_for(usize::MAX));
-        let ended = site.run(&format!("{RESTORE} --retry-for 1s")).with(5);
+        let ended = site
+            .run(&format!("{RESTORE} --retry-for 1s"))
+            .exits(Exit::Exhausted);
         assert!(
             ended.stderr.contains("jobs resume") && !ended.stderr.contains("deleted"),
             "{ended:#?}"
         );
         assert!(site.world.store().count("Copy") < OBJECTS);
         // For a new process, this is a first contact.
-        let ended = site.run(RESTORE).with(7);
+        let ended = site.run(RESTORE).exits(Exit::TargetRefused);
         assert!(
             ended.stderr.contains("has expired") && !ended.stderr.contains("deleted"),
             "{ended:#?}"
         );
         site.gateway.control.expire_for(0);
-        site.run(RESTORE).with(0);
+        site.run(RESTORE).succeeds();
         site.world.assert_equal("Article", "Copy");
     }
 }
@@ -114,13 +116,14 @@ fn a_client_certificate_is_read_again_and_waited_for() {
             install(folder, "common");
             gateway.refuse_client("names");
         });
-        site.run(&format!("{BACKUP} --retry-for 30s")).with(0);
+        site.run(&format!("{BACKUP} --retry-for 30s")).succeeds();
 
         site.during(BATCHES, |gateway, _| gateway.refuse_client("common"));
-        site.run(&format!("{RESTORE} --retry-for 1s")).with(5);
-        site.run(RESTORE).with(7);
+        site.run(&format!("{RESTORE} --retry-for 1s"))
+            .exits(Exit::Exhausted);
+        site.run(RESTORE).exits(Exit::TargetRefused);
         install(site.world.path(), "names");
-        site.run(RESTORE).with(0);
+        site.run(RESTORE).succeeds();
         site.world.assert_equal("Article", "Copy");
     }
 }
@@ -131,15 +134,15 @@ fn a_page_with_status_400_is_an_outage_only_if_it_mentions_a_certificate() {
         ("400 Bad Request", false),
         ("400 No required SSL certificate was sent", true),
     ] {
-        let world = World::with(OBJECTS).over_rest();
-        world.run("col backup Article -o out").with(0);
+        let world = World::with_objects(OBJECTS).over_rest();
+        world.run("col backup Article -o out").succeeds();
         let page = Fault::Proxy {
             status: 400,
             body: format!("<html><head><title>{title}</title></head></html>"),
         };
         let refusal = Rule::new(BATCHES.0, BATCHES.1, When::Nth(2..=2), page);
         world.sandbox.faults().add(refusal);
-        let ended = world.run(RESTORE).with(0);
+        let ended = world.run(RESTORE).succeeds();
         assert_eq!(ended.stderr.contains("1 retry"), is_outage, "{ended:#?}");
         world.assert_equal("Article", "Copy");
     }
@@ -154,7 +157,7 @@ fn a_client_key_may_come_through_a_pipe() {
         let program = site.world.command("").get_program().to_owned();
         command.arg("-c").arg(format!("\"$0\" {BACKUP} {flags}"));
         command.arg(program).env("SSL_CERT_FILE", "ca.pem");
-        start(command).wait().with(0);
+        start(command).wait().succeeds();
         assert_eq!(site.world.archives("out").len(), 1);
     }
 }

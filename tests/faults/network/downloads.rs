@@ -7,7 +7,7 @@ use crate::network::relay::Relay;
 
 #[test]
 fn a_download_continues_at_its_offset() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let store = ObjectStore::start();
     world.store().fill("Wide", 100, 512, 1);
     let run = |words: &str, url: &str| {
@@ -15,7 +15,7 @@ fn a_download_continues_at_its_offset() {
         command
             .envs(store.environment())
             .env("AWS_ENDPOINT_URL", url);
-        start(command).wait().with(0)
+        start(command).wait().succeeds()
     };
     let url = store.environment()[0].1.clone();
     let archive = run("col backup Wide -o s3://backups --compression none", &url).path();
@@ -34,12 +34,12 @@ fn a_download_continues_at_its_offset() {
 #[test]
 #[ignore = "thorough"]
 fn a_verified_restore_downloads_each_part_once() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let store = ObjectStore::start();
     let run = |words: &str| {
         let mut command = world.command(words);
         command.envs(store.environment());
-        start(command).wait().with(0)
+        start(command).wait().succeeds()
     };
     let archive = run("col backup Article -o s3://backups --batch-size 10").path();
     store.requests();

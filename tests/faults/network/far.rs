@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When, sample_definition};
-use support::program::World;
+use support::program::{Exit, World};
 
 use crate::network::calls::CALLS;
 use crate::network::relay::Relay;
@@ -11,7 +11,7 @@ use crate::network::relay::Relay;
 #[test]
 #[ignore = "thorough"]
 fn a_restore_keeps_eight_batches_in_flight() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     world.store().fill("Wide", 5_000, 2, 1);
     let far = Relay::far_from(&world.sandbox.url(), Duration::from_millis(20)).url;
     let server = format!(
@@ -20,7 +20,7 @@ fn a_restore_keeps_eight_batches_in_flight() {
     );
     let archive = world
         .run(&format!("col backup Wide -o out --batch-size 100 {server}"))
-        .with(0)
+        .succeeds()
         .path();
     let faults = world.sandbox.faults();
     let rule = faults.add(Rule::new(
@@ -40,15 +40,15 @@ fn a_restore_keeps_eight_batches_in_flight() {
         std::thread::sleep(Duration::from_millis(10));
     }
     faults.clear();
-    running.wait().with(0);
+    running.wait().succeeds();
     world.assert_equal("Wide", "Copy");
 }
 
 #[test]
 fn a_collection_that_exists_or_is_replaced_meanwhile_is_refused() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let far = Relay::far_from(&world.sandbox.url(), Duration::from_millis(20)).url;
-    world.run("col backup Article").with(0);
+    world.run("col backup Article").succeeds();
     let restore =
         format!("col restore latest --from backups --url {far} --batch-size 10 --workers 1");
     let refused = world.run(&restore);
@@ -60,7 +60,9 @@ fn a_collection_that_exists_or_is_replaced_meanwhile_is_refused() {
         store.restore(&before);
         store.create(&sample_definition("Copy")).unwrap();
     });
-    let ended = world.run(&format!("{restore} --name Copy")).with(7);
+    let ended = world
+        .run(&format!("{restore} --name Copy"))
+        .exits(Exit::TargetRefused);
     assert!(
         ended.stderr.contains("deleted and re-created"),
         "{ended:#?}"
@@ -79,8 +81,8 @@ fn far_url(world: &World) -> String {
 #[ignore = "thorough"]
 fn a_collection_that_another_client_creates_first_is_never_taken_over() {
     for is_far in [false, true] {
-        let world = World::with(30);
-        world.run("col backup Article").with(0);
+        let world = World::with_objects(30);
+        world.run("col backup Article").succeeds();
         let store = world.store().clone();
         world.at_request(1, ("POST", "/v1/schema"), move || {
             store.create(&sample_definition("Copy")).unwrap();
@@ -95,7 +97,7 @@ fn a_collection_that_another_client_creates_first_is_never_taken_over() {
                 .run(&format!(
                     "col restore latest --from backups --name Copy {url} {again}"
                 ))
-                .with(7);
+                .exits(Exit::TargetRefused);
             assert!(ended.stderr.contains("already exists"), "{ended:#?}");
             assert_eq!(world.store().count("Copy"), 0);
         }
@@ -104,8 +106,8 @@ fn a_collection_that_another_client_creates_first_is_never_taken_over() {
 
 #[test]
 fn a_collection_that_is_created_twice_is_known_by_its_last_shards() {
-    let source = World::with(30);
-    source.run("col backup Article").with(0);
+    let source = World::with_objects(30);
+    source.run("col backup Article").succeeds();
     let target = World::new(Settings {
         default_quantization: Some("rq"),
         ..Settings::default()
@@ -115,15 +117,15 @@ fn a_collection_that_is_created_twice_is_known_by_its_last_shards() {
             "col restore latest --from backups --name Copy {}",
             far_url(&target)
         ))
-        .with(0);
+        .succeeds();
     assert_eq!(target.sandbox.count("DELETE", "/v1/schema/Copy"), 1);
     assert_eq!(target.store().count("Copy"), 30);
 }
 
 #[test]
 fn a_key_that_may_not_read_is_refused_before_anything_is_created() {
-    let world = World::with(30);
-    world.run("col backup Article").with(0);
+    let world = World::with_objects(30);
+    world.run("col backup Article").succeeds();
     let forbidden = Rule::new(
         "GET",
         "/v1/objects",
@@ -139,17 +141,17 @@ fn a_key_that_may_not_read_is_refused_before_anything_is_created() {
             "col restore latest --from backups --name Copy {}",
             far_url(&world)
         ))
-        .with(12);
+        .exits(Exit::Unauthorised);
     assert_eq!(world.sandbox.count("POST", "/v1/schema"), 0);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_large_job_checks_the_health_of_grpc_only_once() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     world.store().fill("Wide", 20_000, 2, 1);
     let grpc = format!("--transport grpc --grpc-url {}", world.sandbox.grpc_url());
-    world.run(&format!("col backup Wide {grpc}")).with(0);
+    world.run(&format!("col backup Wide {grpc}")).succeeds();
     let faults = world.sandbox.faults();
     let more = Rule::new(
         "POST",
@@ -163,7 +165,7 @@ fn a_large_job_checks_the_health_of_grpc_only_once() {
         .run(&format!(
             "col restore latest --from backups --name Copy {grpc} {far}"
         ))
-        .with(0);
+        .succeeds();
     assert_eq!(faults.struck(more), 0);
     assert_eq!(world.store().count("Copy"), 20_000);
 }

@@ -1,7 +1,7 @@
 //! A key that expires during a job.
 
 use elysiactl::sandbox::{Rule, Settings, When};
-use support::program::World;
+use support::program::{Exit, World};
 use support::status;
 
 /// A server with a key, which the profile gets from a command that counts its runs.
@@ -32,7 +32,9 @@ fn refuse_from_the_first_page_on(world: &World) {
 fn the_command_runs_again_once_for_all_collections() {
     let world = world();
     world.store().fill("Author", 3, 4, 1);
-    world.run("col backup --all --verify --profile own").with(0);
+    world
+        .run("col backup --all --verify --profile own")
+        .succeeds();
     assert_eq!(std::fs::read(world.at("ran")).unwrap(), b"\n\n");
 }
 
@@ -43,7 +45,7 @@ fn a_key_that_has_worked_gets_time_to_be_renewed() {
     let running = world.start("col backup Article --batch-size 7 --profile own");
     running.says("waiting for a new key");
     world.sandbox.faults().clear();
-    let ended = running.wait().with(0);
+    let ended = running.wait().succeeds();
     assert!(!ended.stderr.contains("s3cret"), "{ended:#?}");
 }
 
@@ -53,5 +55,5 @@ fn a_key_that_is_not_renewed_is_a_refused_key() {
     refuse_from_the_first_page_on(&world);
     world
         .run("col backup Article --batch-size 7 --profile own --retry-for 100ms")
-        .with(12);
+        .exits(Exit::Unauthorised);
 }

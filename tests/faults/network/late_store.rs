@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use support::object_store::{DENIED, ObjectStore, StoreFault};
-use support::program::{Ended, Moment, Pty, World, start};
+use support::program::{Ended, Exit, Moment, Pty, World, start};
 use support::sample;
 
 /// The store refuses this many requests in a row. A request with a short limit gives up at its first refusal.
@@ -30,7 +30,7 @@ struct Site {
 impl Site {
     fn new() -> Site {
         Site {
-            world: World::with(20),
+            world: World::with_objects(20),
             store: ObjectStore::start(),
         }
     }
@@ -83,7 +83,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
     let world = &site.world;
     let server = site.world.store();
     for (number, words) in job.setup.iter().enumerate() {
-        let printed = site.run(words).with(0).stdout;
+        let printed = site.run(words).succeeds().stdout;
         std::fs::write(world.at(&format!("printed{number}")), printed).unwrap();
     }
     let snapshot = server.snapshot();
@@ -117,7 +117,7 @@ fn sweep(job: Job, first: usize, step: usize, is_stopped: bool) {
 
         assert_eq!(ended.code, Some(0), "request {at} of `{words}`: {ended:#?}");
         if let Some(check) = job.check {
-            site.run(&of_case(check)).with(0);
+            site.run(&of_case(check)).succeeds();
         }
         assert!(
             server.dump("Article2") == objects,
@@ -259,9 +259,12 @@ fn a_signal_ends_every_wait_with_4() {
 #[test]
 fn a_restore_waits_for_a_store_that_comes_late() {
     let site = Site::new();
-    site.run(SAVE).with(0);
+    site.run(SAVE).succeeds();
     site.go_away(0, OUTAGE);
-    let said = site.run(&format!("{RESTORE} --retry-for 0")).with(0).stderr;
+    let said = site
+        .run(&format!("{RESTORE} --retry-for 0"))
+        .succeeds()
+        .stderr;
     for words in ["retrying without a time limit", "recovered: after"] {
         assert!(said.contains(words), "{said}");
     }
@@ -275,7 +278,7 @@ fn a_backup_that_waits_for_its_store_is_interrupted_and_not_refused() {
     let running = start(site.command(BACKUP));
     running.says("outage:");
     running.signal(Signal::TERM);
-    running.wait().with(4);
+    running.wait().exits(Exit::Interrupted);
 }
 
 #[test]
@@ -299,12 +302,16 @@ fn nobody_at_a_terminal_waits_for_the_limit_of_a_job_and_a_refusal_is_final() {
         for flag in ["--dry-run", "--replace"] {
             let mut command = site.command(&format!("{restore} {flag}"));
             command.stdin(terminal.end());
-            start(command).wait().with(5);
+            start(command).wait().exits(Exit::Exhausted);
         }
     }
-    site.run("col verify latest --from s3://backups/a").with(5);
-    for (refusal, code) in [(DENIED, 12), (StoreFault::NoSuchBucket, 10)] {
+    site.run("col verify latest --from s3://backups/a")
+        .exits(Exit::Exhausted);
+    for (refusal, code) in [
+        (DENIED, Exit::Unauthorised),
+        (StoreFault::NoSuchBucket, Exit::NotFound),
+    ] {
         site.store.fail(move |_, _| Some(refusal));
-        site.run(latest).with(code);
+        site.run(latest).exits(code);
     }
 }

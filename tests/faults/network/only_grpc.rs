@@ -8,8 +8,8 @@ const ADVICE: &str = "only gRPC is down, so a resume can continue over REST";
 #[test]
 fn the_outage_line_says_if_a_resume_over_rest_would_help() {
     for is_rest_down in [false, true] {
-        let world = World::with(20);
-        world.run("col backup Article -o out").with(0);
+        let world = World::with_objects(20);
+        world.run("col backup Article -o out").succeeds();
         let faults = world.sandbox.faults().clone();
         world.at_request(2, ("POST", "/v1/batch/objects"), move || {
             let rest = is_rest_down.then_some("/v1/");
@@ -29,7 +29,7 @@ fn the_outage_line_says_if_a_resume_over_rest_would_help() {
         running.signal(rustix::process::Signal::KILL);
         running.wait();
         if !is_rest_down {
-            world.run(words).with(0);
+            world.run(words).succeeds();
             world.assert_equal("Article", "Copy");
         }
     }

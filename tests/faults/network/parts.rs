@@ -13,17 +13,17 @@ fn parts_shrink_until_they_pass_between_two_cuts() {
         "--checkpoint s3://backups/jobs",
         "--format parquet --append-only",
     ] {
-        let world = World::with(0);
+        let world = World::with_objects(0);
         let store = ObjectStore::start();
         world.store().fill("Wide", 100, 512, 1);
-        let public = world.run("key new key").with(0).stdout;
+        let public = world.run("key new key").succeeds().stdout;
         std::fs::write(world.at("public"), public).unwrap();
         let run = |words: &str, url: &str| {
             let mut command = world.command(words);
             command
                 .envs(store.environment())
                 .env("AWS_ENDPOINT_URL", url);
-            start(command).wait().with(0)
+            start(command).wait().succeeds()
         };
         let url = store.environment()[0].1.clone();
         let backup = format!(

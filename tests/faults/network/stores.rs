@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Mutex;
 
 use support::object_store::{ObjectStore, StoreFault};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 const BACKUP: &str = "col backup Article -o s3://backups/a --resume";
 const RESTORE: &str = "col restore --from s3://backups/a --latest Article --name Copy";
@@ -33,7 +33,7 @@ fn is_part(path: &str) -> bool {
 fn a_request_that_arrives_too_late_is_sent_again() {
     // The refusal of a HEAD has no body, so it does not tell its reason.
     for read in ["GET", "HEAD"] {
-        let world = World::with(3);
+        let world = World::with_objects(3);
         let store = ObjectStore::start();
         for (words, late) in [(BACKUP, "PUT"), (RESTORE, read)] {
             let seen = Mutex::new(HashSet::new());
@@ -42,7 +42,7 @@ fn a_request_that_arrives_too_late_is_sent_again() {
                     method == late && is_part(path) && seen.lock().unwrap().insert(path.to_owned());
                 is_late.then_some(SKEWED)
             });
-            run(&world, &store, words, &[]).with(0);
+            run(&world, &store, words, &[]).succeeds();
             assert!(
                 store
                     .requests()
@@ -56,11 +56,11 @@ fn a_request_that_arrives_too_late_is_sent_again() {
 
 #[test]
 fn a_wrong_clock_is_final_only_at_the_first_contact() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let store = ObjectStore::start();
-    for (is_wrong_at_once, code) in [(true, 12), (false, 5)] {
+    for (is_wrong_at_once, code) in [(true, Exit::Unauthorised), (false, Exit::Exhausted)] {
         store.fail(move |_, path| (is_wrong_at_once || is_part(path)).then_some(SKEWED));
-        let ended = run(&world, &store, &format!("{BACKUP} --retry-for 100ms"), &[]).with(code);
+        let ended = run(&world, &store, &format!("{BACKUP} --retry-for 100ms"), &[]).exits(code);
         for words in ["(RequestTimeTooSkewed)", "correct the clock"] {
             assert!(ended.stderr.contains(words), "{ended:#?}");
         }
@@ -72,7 +72,7 @@ fn a_wrong_clock_is_final_only_at_the_first_contact() {
 #[ignore = "thorough"]
 fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
     use crate::network::tls_gateway::{Gateway, file};
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let store = ObjectStore::start();
     let gateway = Gateway::start();
     let control = gateway.control.clone();
@@ -91,22 +91,26 @@ fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
         BACKUP,
         &[("AWS_ENDPOINT_URL", &url), ("AWS_CA_BUNDLE", &authority)],
     )
-    .with(0);
-    run(&world, &store, RESTORE, &[]).with(0);
+    .succeeds();
+    run(&world, &store, RESTORE, &[]).succeeds();
     world.assert_equal("Article", "Copy");
 }
 
 #[test]
 fn no_proxy_means_the_same_for_a_store_as_for_the_server() {
     // The part is large enough for the client of uploads.
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let store = ObjectStore::start();
     world.store().fill("Article", 20, 512, 1);
     let proxy = ObjectStore::start();
     proxy.fail(|_, _| Some(StoreFault::SlowDown));
     let server = format!("{},{}", world.sandbox.addr(), world.sandbox.grpc_addr());
     let all = format!("{server},{}", url_of(&store).trim_start_matches("http://"));
-    for (exempt, code) in [(all.as_str(), 0), ("*", 0), (server.as_str(), 5)] {
+    for (exempt, code) in [
+        (all.as_str(), Exit::Done),
+        ("*", Exit::Done),
+        (server.as_str(), Exit::Exhausted),
+    ] {
         let words = format!("{BACKUP} --retry-for 1ms");
         run(
             &world,
@@ -114,7 +118,7 @@ fn no_proxy_means_the_same_for_a_store_as_for_the_server() {
             &words,
             &[("HTTP_PROXY", &url_of(&proxy)), ("NO_PROXY", exempt)],
         )
-        .with(code);
-        assert_eq!(proxy.requests().is_empty(), code == 0, "{exempt}");
+        .exits(code);
+        assert_eq!(proxy.requests().is_empty(), code == Exit::Done, "{exempt}");
     }
 }

@@ -6,9 +6,11 @@ use super::recording::{Fault, Machine};
 
 #[test]
 fn the_files_of_a_new_job_share_one_sync_of_their_folder() {
-    let mut machine = Machine::new(World::with(5));
+    let mut machine = Machine::new(World::with_objects(5));
     machine.boot(&machine.state());
-    machine.run("col backup Article -o b", Fault::None).with(0);
+    machine
+        .run("col backup Article -o b", Fault::None)
+        .succeeds();
     let recording = machine.recording();
     let syncs = recording.after("journal").syncs - recording.after(".new-").syncs;
     // Five files, their folder, and its name.

@@ -107,11 +107,11 @@ impl Trial {
         store.add_alias("Current", ARTICLE);
         machine.boot(&machine.state());
 
-        let recipient = machine.run("key new key", Fault::None).with(0).stdout;
+        let recipient = machine.run("key new key", Fault::None).succeeds().stdout;
         let mut words = scenario.words.replace("RECIPIENT", &recipient);
         let earlier = scenario.earlier.map(|backup| {
             let backup = backup.replace("RECIPIENT", &recipient);
-            let path = machine.run(&backup, Fault::None).with(0).path();
+            let path = machine.run(&backup, Fault::None).succeeds().path();
             words = words.replace("ARCHIVE", path.to_str().unwrap());
             (name_of(&path), store.dump(ARTICLE))
         });

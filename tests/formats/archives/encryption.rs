@@ -62,7 +62,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
     assert_eq!(mode & 0o777, 0o600);
     world
         .run("key new a.key")
-        .with(2)
+        .exits(Exit::Usage)
         .assert_says("is not replaced");
     new_key(&world, "wrong");
     let night = format!(
@@ -75,7 +75,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
             .run(&format!(
                 "{night} --tenant SECRET* --where title!=\"SECRETx\""
             ))
-            .with(0);
+            .succeeds();
         made.assert_says("decryption was not tried");
         path = made.path();
     }
@@ -83,7 +83,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
     assert_hidden(&world);
     world
         .run(&format!("col verify {}", path.display()))
-        .with(0)
+        .succeeds()
         .assert_says("decryption was not tried");
 
     let before = world.writes();
@@ -96,7 +96,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
                 "col restore {} --name New {flags}",
                 path.display()
             ))
-            .with(12);
+            .exits(Exit::Unauthorised);
         refused.assert_says(says);
         refused.assert_says(std::fs::read_to_string(world.at("a.pub")).unwrap().trim());
     }
@@ -104,7 +104,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
         "col restore {} --decrypt-with a.pub",
         path.display()
     ));
-    public.with(2).assert_says("has a public key");
+    public.exits(Exit::Usage).assert_says("has a public key");
     assert_eq!(world.writes(), before);
     let keys = "--decrypt-with {}/wrong.key --decrypt-with {}/a.key --verify";
     assert!(restored(&world, &path, keys) == world.store().dump(ARTICLE));
@@ -114,7 +114,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
             "col verify {} --decrypt-with a.key --salvage b/saved",
             path.display()
         ))
-        .with(0);
+        .succeeds();
     assert_hidden(&world);
     let secret = std::fs::read_to_string(world.at("a.key")).unwrap();
     for file in files_below(&world.state_dir()) {
@@ -126,7 +126,7 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
     }
     let refused = world
         .run("col backup Article -o b --encrypt-to @a.key")
-        .with(2);
+        .exits(Exit::Usage);
     assert!(
         !refused.stderr.contains(secret.lines().last().unwrap()),
         "{refused:#?}"
@@ -138,14 +138,14 @@ fn the_public_key_is_enough_to_write_check_and_prune_and_only_the_private_one_re
 fn a_verification_without_the_private_key_finds_a_difference() {
     let world = secret_world(40);
     let night = format!("{NIGHT} --encrypt-to @a.pub --verify --activate-tenants");
-    world.run(&night).with(0);
+    world.run(&night).succeeds();
     let old = &world.store().dump(ARTICLE)[3];
     rewrite(world.store(), old, "silent", 0);
     // The sample of a differential leaves inactive tenants out.
     world
         .store()
         .set_activity(ARTICLE, &old.tenant, Activity::Cold);
-    let made = world.run(&night).with(0);
+    let made = world.run(&night).succeeds();
     made.assert_says("the archive differs from the collection");
     assert!(
         restored(&world, &made.path(), "--decrypt-with {}/a.key") == world.store().dump(ARTICLE)
@@ -159,7 +159,7 @@ fn rejects_are_encrypted_too() {
     world.sandbox.faults().make_unreadable(id);
     world
         .run("col backup Article -o b --encrypt-to @a.pub")
-        .with(3);
+        .exits(Exit::Incomplete);
     let names = files_below(&world.path().join("b"));
     assert!(
         names
@@ -181,7 +181,7 @@ fn a_writer_without_its_state_folder_needs_the_index_key_which_opens_no_object()
             .run(&format!(
                 "{NIGHT} --encrypt-to @a.pub --state-dir {state} {flags}"
             ))
-            .with(0)
+            .succeeds()
     };
     night("1", "");
     night("2", "").assert_says("the state directory has no copy of it");
@@ -195,7 +195,7 @@ fn a_writer_without_its_state_folder_needs_the_index_key_which_opens_no_object()
             "col restore {} --name New --decrypt-with index.key",
             made.path().display()
         ))
-        .with(12);
+        .exits(Exit::Unauthorised);
     assert!(
         restored(&world, &made.path(), "--decrypt-with {}/a.key") == world.store().dump(ARTICLE)
     );
@@ -211,7 +211,7 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
             .run(&format!(
                 "col backup Article -o b --verify --keep-last 1 {flags}"
             ))
-            .with(0)
+            .succeeds()
     };
     let files = || {
         Vec::from_iter(
@@ -228,7 +228,7 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
             "col verify {} --decrypt-with a.key",
             tried.display()
         ))
-        .with(0);
+        .succeeds();
     let last_of_a = night("--encrypt-to @a.pub").path();
     night("--encrypt-to @b.pub").assert_says("the new archive is encrypted for age1");
     let newest = night("--encrypt-to @b.pub").path();
@@ -236,11 +236,11 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
 
     let rekey = "backups rekey --from b --encrypt-to @b.pub";
     let seal = digest(&world, &tried, "");
-    world.run(rekey).with(12);
+    world.run(rekey).exits(Exit::Unauthorised);
     assert_eq!(
         world
             .run(&format!("{rekey} --decrypt-with a.key"))
-            .with(0)
+            .succeeds()
             .stdout
             .lines()
             .count(),
@@ -276,21 +276,21 @@ fn a_passphrase_from_a_profile_encrypts_and_another_one_is_noticed() {
     ] {
         std::fs::write(world.at(name), text).unwrap();
     }
-    world.run(NIGHT).with(0);
+    world.run(NIGHT).succeeds();
     let made = world
         .run(&format!("{NIGHT} --passphrase-file same"))
-        .with(0);
+        .succeeds();
     made.assert_says("0 objects stored");
     assert!(
         restored(&world, &made.path(), "--decrypt-with {}/same") == world.store().dump(ARTICLE)
     );
     let other = world
         .run("col backup Article -o b --passphrase-file other")
-        .with(0);
+        .succeeds();
     other.assert_says("another passphrase");
     world
         .run("col backup Article -o -")
-        .with(2)
+        .exits(Exit::Usage)
         .assert_says("an encrypted archive is a folder");
     assert_hidden(&world);
 }
@@ -302,7 +302,7 @@ fn a_clear_deletes_only_after_its_encrypted_backup_was_decrypted() {
     new_key(&world, "wrong");
     let clear = "col clear Article --force --backup-to b --encrypt-to @a.pub";
     let before = world.store().dump(ARTICLE);
-    world.run(clear).with(2);
+    world.run(clear).exits(Exit::Usage);
     assert_ne!(
         world.run(&format!("{clear} --decrypt-with wrong.key")).code,
         Some(0)
@@ -311,7 +311,7 @@ fn a_clear_deletes_only_after_its_encrypted_backup_was_decrypted() {
     assert_hidden(&world);
     world
         .run(&format!("{clear} --decrypt-with a.key --resume"))
-        .with(0);
+        .succeeds();
     assert_eq!(world.store().count(ARTICLE), 0);
     let last = Path::new("b").join(listed(&world).pop().unwrap()["file"].as_str().unwrap());
     assert!(restored(&world, &last, "--decrypt-with {}/a.key") == before);
@@ -323,11 +323,11 @@ fn a_clear_deletes_only_after_its_encrypted_backup_was_decrypted() {
 fn no_changed_byte_of_a_base_or_a_differential_is_accepted_without_a_key() {
     for flags in ["", "--encrypt-to @a.pub"] {
         let world = secret_world(9);
-        let base = world.run(&format!("{NIGHT} {flags}")).with(0).path();
+        let base = world.run(&format!("{NIGHT} {flags}")).succeeds().path();
         let all = world.store().dump(ARTICLE);
         rewrite(world.store(), &all[0], "new", 1);
         world.store().put(ARTICLE, &all[1].tenant, all[1].id, None);
-        let differential = world.run(&format!("{NIGHT} {flags}")).with(0).path();
+        let differential = world.run(&format!("{NIGHT} {flags}")).succeeds().path();
         assert!(name_of(&differential).contains("_diff_"));
         let storage: std::sync::Arc<dyn elysiactl::storage::Storage> =
             std::sync::Arc::new(elysiactl::storage::Local::at(world.at("b")));

@@ -36,7 +36,7 @@ fn pass_day(world: &World, random: &mut Rng, has_tenants: bool) {
         let any = random.choice(store.dump(ARTICLE)).unwrap();
         match random.u8(..16) {
             0 => {
-                world.run("col rm Article --force").with(0);
+                world.run("col rm Article --force").succeeds();
                 create(store, has_tenants, random.u64(..2));
             }
             1 => {
@@ -86,10 +86,10 @@ fn live_through(seed: u64) -> usize {
         }
 
         let tenants = world.store().tenants(ARTICLE);
-        let archive = world.run(&night).with(0).path();
+        let archive = world.run(&night).succeeds().path();
         let full = world
             .run(&format!("col backup Article -o plain {inactive}"))
-            .with(0)
+            .succeeds()
             .path();
         let mut state = world.store().dump(ARTICLE);
         if inactive == "--skip-inactive" {
@@ -103,7 +103,7 @@ fn live_through(seed: u64) -> usize {
                     "backups prune --from b --force --keep-last {}",
                     random.u8(1..4)
                 ))
-                .with(0);
+                .succeeds();
         }
         pass_day(&world, &mut random, has_tenants);
     }

@@ -17,12 +17,12 @@ fn a_key_file_of_a_rekey_has_the_mode_of_its_archive_and_is_verified() {
     new_key(&world, "new");
     let archive = world
         .run(&format!("{BACKUP} --group-readable"))
-        .with(0)
+        .succeeds()
         .path();
     let rekey = "backups rekey --from b --decrypt-with a.key --encrypt-to @new.pub";
     let verify = format!("col verify {}", archive.display());
-    world.run(rekey).with(0);
-    world.run(&verify).with(0);
+    world.run(rekey).succeeds();
+    world.run(&verify).succeeds();
     let files = files_below(&world.path().join("b"));
     for file in &files {
         assert_eq!(
@@ -40,28 +40,33 @@ fn a_key_file_of_a_rekey_has_the_mode_of_its_archive_and_is_verified() {
     );
     let with_key = format!("{verify} --decrypt-with new.key");
     for words in [&verify, &with_key] {
-        world.run(words).with(13).assert_says(".age` is damaged");
+        world
+            .run(words)
+            .exits(Exit::Difference)
+            .assert_says(".age` is damaged");
     }
-    world.run(rekey).with(0);
-    world.run(&with_key).with(0);
+    world.run(rekey).succeeds();
+    world.run(&with_key).succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_passed_drill_counts_as_a_decryption() {
     let world = secret_world(3);
-    world.run("col backup Article -o b --format jsonl").with(0);
-    world.run(BACKUP).with(0);
+    world
+        .run("col backup Article -o b --format jsonl")
+        .succeeds();
+    world.run(BACKUP).succeeds();
     let drill = "backups drill --from b --decrypt-with a.key";
     // The archive still tells its own cluster, also under another address.
     let url = world.sandbox.url().replace("127.0.0.1", "localhost");
     world
         .run(&format!("{drill} --url {url}"))
         .assert_says("--same-cluster");
-    world.run(&format!("{drill} --same-cluster")).with(0);
+    world.run(&format!("{drill} --same-cluster")).succeeds();
     world
         .run("backups prune --from b --keep-last 1 --force")
-        .with(0);
+        .succeeds();
     assert_eq!(listed(&world).len(), 1);
 }
 
@@ -89,7 +94,7 @@ fn a_checkpoint_is_encrypted_with_the_index_key() {
     shows_nothing();
     // The checkpoint names the file of its key.
     let job = line(
-        &world.run("jobs ls --checkpoint b/.jobs --json").with(0),
+        &world.run("jobs ls --checkpoint b/.jobs --json").succeeds(),
         "job",
     );
     let resume = format!(
@@ -97,11 +102,16 @@ fn a_checkpoint_is_encrypted_with_the_index_key() {
         job["job"].as_str().unwrap()
     );
     std::fs::rename(world.at("index.key"), world.at("moved.key")).unwrap();
-    world.run(&resume).with(12).assert_says("pass --index-key");
-    world.run(&format!("{words} --resume")).with(12);
+    world
+        .run(&resume)
+        .exits(Exit::Unauthorised)
+        .assert_says("pass --index-key");
+    world
+        .run(&format!("{words} --resume"))
+        .exits(Exit::Unauthorised);
     world
         .run(&format!("{resume} --index-key moved.key"))
-        .with(0);
+        .succeeds();
     shows_nothing();
 }
 
@@ -112,12 +122,14 @@ fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning(
     let words = format!("{BACKUP} --checkpoint b/.jobs");
     for _ in 0..2 {
         new_key(&world, "index");
-        let made = world.run(&format!("{words} --index-key index.key")).with(0);
+        let made = world
+            .run(&format!("{words} --index-key index.key"))
+            .succeeds();
         assert!(!made.stderr.contains("warning"), "{made:#?}");
         assert_hidden(&world);
         std::fs::remove_file(world.at("index.key")).unwrap();
     }
-    world.run(&words).with(0).assert_says("is not encrypted");
+    world.run(&words).succeeds().assert_says("is not encrypted");
 }
 
 #[test]
@@ -138,7 +150,7 @@ fn a_job_records_no_value_of_an_object_that_differs() {
         }
     });
     let failed = world.run("col backup Article -o b --verify --checkpoint jobs");
-    failed.with(13).assert_says("`title`");
+    failed.exits(Exit::Difference).assert_says("`title`");
     for file in files_below(&world.path().join("jobs")) {
         assert!(
             memchr::memmem::find(&std::fs::read(&file).unwrap(), b"confidential").is_none(),
@@ -150,14 +162,14 @@ fn a_job_records_no_value_of_an_object_that_differs() {
 #[test]
 #[ignore = "thorough"]
 fn an_append_only_backup_deletes_nothing_of_a_checkpoint_in_its_bucket() {
-    let world = World::with(9);
+    let world = World::with_objects(9);
     let store = ObjectStore::start();
     for flags in ["", "", "--partition 0/1 --run-id night"] {
         let mut command = world.command(&format!(
             "col backup Article -o s3://backups/b --append-only --checkpoint s3://backups/jobs {flags}"
         ));
         command.envs(store.environment());
-        start(command).wait().with(0);
+        start(command).wait().succeeds();
     }
     let mut requests = store.requests();
     requests.retain(|(method, _)| !["GET", "HEAD", "PUT"].contains(&method.as_str()));
@@ -168,12 +180,12 @@ fn an_append_only_backup_deletes_nothing_of_a_checkpoint_in_its_bucket() {
 fn a_rekey_warns_while_the_profile_has_the_old_key() {
     let world = secret_world(3);
     new_key(&world, "new");
-    world.run(BACKUP).with(0);
+    world.run(BACKUP).succeeds();
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
     for (key, warns) in [("a.pub", true), ("new.pub", false)] {
         let profile = format!("[profile.default]\nencrypt_to = ['@{}']", world.at(key));
         std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
         let ended = world.run("backups rekey --from b --decrypt-with a.key --encrypt-to @new.pub");
-        assert_eq!(ended.with(0).stderr.contains("still encrypted"), warns);
+        assert_eq!(ended.succeeds().stderr.contains("still encrypted"), warns);
     }
 }

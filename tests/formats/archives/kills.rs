@@ -15,7 +15,7 @@ fn kill_at_every_request(world: &World, words: &str, prepare: impl Fn(), check: 
         if first.code.is_some() {
             assert!(request > 10, "{first:#?}");
             println!("{kills} of {kills} kills: `{words}`");
-            return check(&first.with(0));
+            return check(&first.succeeds());
         }
         if words.contains("--encrypt-to") {
             assert_hidden(world);
@@ -23,7 +23,7 @@ fn kill_at_every_request(world: &World, words: &str, prepare: impl Fn(), check: 
         let again = world
             .unfinished()
             .map_or(words.to_owned(), |job| format!("jobs resume {job}"));
-        check(&world.run(&again).with(0));
+        check(&world.run(&again).succeeds());
     }
 }
 
@@ -42,7 +42,7 @@ fn an_encrypted_backup_ends_the_same_and_shows_nothing_wherever_it_is_killed() {
     ] {
         let full = world
             .run("col backup Article -o plain --activate-tenants")
-            .with(0)
+            .succeeds()
             .path();
         let expected = digest(&world, &full, "");
         kill_at_every_request(
@@ -68,9 +68,9 @@ fn an_encrypted_backup_ends_the_same_and_shows_nothing_wherever_it_is_killed() {
 fn the_restore_of_an_encrypted_differential_ends_the_same_wherever_it_is_killed() {
     let source = secret_world(60);
     let night = format!("{NIGHT} --encrypt-to @a.pub --batch-size 10");
-    source.run(&night).with(0);
+    source.run(&night).succeeds();
     change(source.store(), 1);
-    let archive = source.path().join(source.run(&night).with(0).path());
+    let archive = source.path().join(source.run(&night).succeeds().path());
     let world = World::new(Settings::default());
     let empty = world.store().snapshot();
     let words = format!(

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::sandbox::{Dumped, Object, Store};
 use serde_json::Value;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 
 const ARTICLE: &str = "Article";
 
@@ -59,14 +59,14 @@ fn line(ended: &Ended, of_type: &str) -> Value {
 
 /// The archives in `b`, oldest first.
 fn listed(world: &World) -> Vec<Value> {
-    let mut lines = world.run("backups ls --from b --json").with(0).json();
+    let mut lines = world.run("backups ls --from b --json").succeeds().json();
     lines.retain(|it| it["type"] == "backup");
     lines
 }
 
 fn digest(world: &World, archive: &Path, flags: &str) -> Value {
     let ended = world.run(&format!("col verify {} --json {flags}", archive.display()));
-    line(&ended.with(0), "verification")["digest"].clone()
+    line(&ended.succeeds(), "verification")["digest"].clone()
 }
 
 /// What an empty server holds after a restore of the archive.
@@ -79,13 +79,17 @@ fn restored(world: &World, archive: &Path, flags: &str) -> Vec<Dumped> {
     let lacks_tenants = ended
         .stderr
         .contains("inactive or offloaded tenants are not in the archive");
-    ended.with(if lacks_tenants { 3 } else { 0 });
+    ended.exits(if lacks_tenants {
+        Exit::Incomplete
+    } else {
+        Exit::Done
+    });
     other.store().dump(ARTICLE)
 }
 
 /// Writes `NAME.key` and `NAME.pub`.
 fn new_key(world: &World, name: &str) {
-    let public = world.run(&format!("key new {name}.key")).with(0).stdout;
+    let public = world.run(&format!("key new {name}.key")).succeeds().stdout;
     std::fs::write(world.at(&format!("{name}.pub")), public).unwrap();
 }
 

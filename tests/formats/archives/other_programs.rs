@@ -27,7 +27,7 @@ fn age_decrypts_an_archive_by_the_steps_in_the_manual() {
     );
     let words =
         "col backup Article -o b --encrypt-to @backup.pub --compression gzip --batch-size 8";
-    let archive = world.run(words).with(0).path();
+    let archive = world.run(words).succeeds().path();
     let manual = include_str!("../../../docs/howto/encryption.md");
     let steps = manual
         .split("```")
@@ -54,19 +54,19 @@ fn age_decrypts_an_archive_by_the_steps_in_the_manual() {
 fn duckdb_gives_the_state_by_the_printed_query() {
     const SCRIPT: &str = "import duckdb, sys\n\
         for row in duckdb.sql(f'SELECT coalesce(tenant, \\'\\'), id, title FROM ({sys.argv[1]}) ORDER BY ALL').fetchall(): print(*row)";
-    for world in [secret_world(60), World::with(60)] {
+    for world in [secret_world(60), World::with_objects(60)] {
         let night = format!(
             "col backup Article -o {} --differential --format parquet",
             world.at("it's")
         );
-        let base = world.run(&night).with(0).path();
+        let base = world.run(&night).succeeds().path();
         for seed in 0..3 {
-            world.run(&night).with(0);
+            world.run(&night).succeeds();
             let shown = world.run(&format!(
                 "backups show latest --from {} --json",
                 world.at("it's")
             ));
-            let query = line(&shown.with(0), "backup")["query"]
+            let query = line(&shown.succeeds(), "backup")["query"]
                 .as_str()
                 .unwrap()
                 .to_owned();

@@ -18,9 +18,9 @@ fn statuses(world: &World) -> Vec<Value> {
 #[ignore = "thorough"]
 fn a_damaged_base_is_replaced_in_the_same_run_and_counts_again_once_it_is_repaired() {
     let (world, base) = with_base("");
-    let differential = world.run(NIGHT).with(0).path();
+    let differential = world.run(NIGHT).succeeds().path();
     flip(&first_file(&world, &base, "objects"), 40);
-    let made = world.run(&format!("{NIGHT} --verify")).with(0);
+    let made = world.run(&format!("{NIGHT} --verify")).succeeds();
     made.assert_says("a full backup and a new base");
     assert!(restored(&world, &made.path(), "") == world.store().dump(ARTICLE));
     assert_eq!(statuses(&world), ["damaged", "incomplete", "verified"]);
@@ -28,7 +28,7 @@ fn a_damaged_base_is_replaced_in_the_same_run_and_counts_again_once_it_is_repair
     flip(&first_file(&world, &base, "objects"), 40);
     world
         .run(&format!("col verify {}", differential.display()))
-        .with(0);
+        .succeeds();
     assert_eq!(statuses(&world), ["verified", "verified", "verified"]);
 }
 
@@ -43,7 +43,7 @@ fn an_intact_archive_that_differed_is_good_again_once_it_equals_its_collection()
     for (flag, status) in [("", "incomplete"), ("--live", "verified")] {
         world
             .run(&format!("col verify {} {flag}", base.display()))
-            .with(0);
+            .succeeds();
         assert_eq!(statuses(&world), [status]);
     }
 }
@@ -58,16 +58,16 @@ fn a_differential_without_one_of_its_files_keeps_all_other_objects() {
         let flags = format!("--format {format} --workers 1");
         let (world, _) = with_base(&flags);
         change(world.store(), 1);
-        let path = world.run(&format!("{NIGHT} {flags}")).with(0).path();
+        let path = world.run(&format!("{NIGHT} {flags}")).succeeds().path();
         std::fs::remove_dir_all(world.path().join(&path).join(folder)).unwrap();
         let saved = world.run(&format!("col verify {} --salvage s", path.display()));
-        saved.with(3).assert_says(says);
+        saved.exits(Exit::Incomplete).assert_says(says);
         world
             .run(&format!(
                 "col restore s/{} --name Saved",
                 world.archives("s")[0]
             ))
-            .with(3);
+            .exits(Exit::Incomplete);
         let now = world.store().dump(ARTICLE);
         let mut saved = world.store().dump("Saved");
         saved.retain(|it| now.contains(it));
@@ -79,10 +79,13 @@ fn a_differential_without_one_of_its_files_keeps_all_other_objects() {
 fn the_objects_before_the_damage_in_a_file_of_the_base_are_saved() {
     let (world, base) = with_base("--compression none");
     change(world.store(), 1);
-    let path = world.run(NIGHT).with(0).path();
+    let path = world.run(NIGHT).succeeds().path();
     let part = first_file(&world, &base, "objects");
     let bytes = std::fs::read(&part).unwrap();
     std::fs::write(part, &bytes[..bytes.len() - 10]).unwrap();
     let saved = world.run(&format!("col verify {} --salvage s --json", path.display()));
-    assert_eq!(line(&saved.with(3), "verification")["objects"], 101);
+    assert_eq!(
+        line(&saved.exits(Exit::Incomplete), "verification")["objects"],
+        101
+    );
 }

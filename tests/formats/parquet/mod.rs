@@ -122,7 +122,7 @@ pyarrow.parquet.write_table(table, "pyarrow.parquet")
 #[test]
 #[ignore = "needs python3 and the Python package index: cargo test --test formats parquet:: -- --ignored"]
 fn an_edited_table_is_merged_without_flags_and_changes_only_what_was_edited() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let mut objects: Vec<Value> = (0..16).map(object).collect();
     // DuckDB keeps no nanoseconds of a time with a zone.
     for object in objects
@@ -138,13 +138,13 @@ fn an_edited_table_is_merged_without_flags_and_changes_only_what_was_edited() {
         std::fs::write(world.path().join("a.json"), document.to_string()).unwrap();
         world
             .run(&format!("col restore a.json --name {name}"))
-            .with(0);
+            .succeeds();
     };
 
     restore(&objects, "All");
     let archive = world
         .run("col backup All -o b --format parquet")
-        .with(0)
+        .succeeds()
         .path();
     let parts = world.path().join(&archive).join("objects.parquet");
     let arguments = [
@@ -168,7 +168,7 @@ fn an_edited_table_is_merged_without_flags_and_changes_only_what_was_edited() {
             .run(&format!(
                 "col restore {library}.parquet --name {name} --merge --force"
             ))
-            .with(0);
+            .succeeds();
         assert_eq!(
             world.store().dump(&name),
             world.store().dump("Expected"),

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use axum::http::Method;
-use support::program::Ended;
+use support::program::{Ended, Exit};
 
 use crate::stores::backups::{Place, file_name, places};
 use crate::stores::desk::Desk;
@@ -77,7 +77,7 @@ impl WriteOnce {
         for _ in 0..2 {
             let words =
                 format!("backups prune {FROM} --keep-last {keep} --force --state-dir other");
-            self.desk.run(&words).with(0);
+            self.desk.run(&words).succeeds();
             self.place.age_deletions();
         }
         self.desk.store.keys()
@@ -91,14 +91,14 @@ fn a_backup_killed_at_each_upload_is_resumed_without_a_second_write() {
     for number in support::sample::one_in(6, 0..) {
         let bucket = WriteOnce::with(70);
         if let Some(ended) = bucket.kill(&backup, number) {
-            ended.with(0);
+            ended.succeeds();
             assert!(number > 10, "only {number} uploads");
             return;
         }
-        let archive = bucket.run(&backup).with(0).path();
+        let archive = bucket.run(&backup).succeeds().path();
         bucket
             .run(&format!("col verify {} --live", archive.display()))
-            .with(0);
+            .succeeds();
     }
 }
 
@@ -117,9 +117,9 @@ fn a_repeated_batch_with_other_objects_gets_a_part_of_its_own() {
         let refusal = has_failed.then_some(DENIED);
         is_lost.then_some(StoreFault::ResetAfter).or(refusal)
     });
-    bucket.desk.run(&backup).with(12);
+    bucket.desk.run(&backup).exits(Exit::Unauthorised);
     // Another size of batch makes it hold other objects.
-    let resumed = bucket.run(&backup.replace("40", "30")).with(0);
+    let resumed = bucket.run(&backup.replace("40", "30")).succeeds();
     let archive = resumed.path();
     let parts = std::fs::read_dir(folder.join(file_name(&archive)).join("objects")).unwrap();
     let names = parts.map(|part| file_name(&part.unwrap().path()));
@@ -127,7 +127,7 @@ fn a_repeated_batch_with_other_objects_gets_a_part_of_its_own() {
     assert_eq!(firsts.count(), 2);
     bucket
         .run(&format!("col restore {} --name Copy", archive.display()))
-        .with(0);
+        .succeeds();
     bucket.desk.world.assert_equal("Article", "Copy");
 }
 
@@ -135,25 +135,25 @@ fn a_repeated_batch_with_other_objects_gets_a_part_of_its_own() {
 #[ignore = "thorough"]
 fn readers_need_no_flag_and_another_key_prunes_all_that_is_left() {
     let bucket = WriteOnce::with(130);
-    let old = file_name(&bucket.run(&format!("{BACKUP} --verify")).with(0).path());
+    let old = file_name(&bucket.run(&format!("{BACKUP} --verify")).succeeds().path());
     for words in [
         format!("backups ls {FROM}"),
         format!("col verify {old} {FROM}"),
         format!("col restore {FROM} --latest --name Copy --verify"),
     ] {
-        let ended = bucket.run(&words).with(0);
+        let ended = bucket.run(&words).succeeds();
         assert!(!ended.stderr.contains("warning"), "{ended:#?}");
     }
     bucket.interrupt(BACKUP);
     let job = bucket.desk.world.unfinished().unwrap();
-    let cancelled = bucket.run(&format!("jobs cancel {job} --force")).with(0);
+    let cancelled = bucket.run(&format!("jobs cancel {job} --force")).succeeds();
     assert!(cancelled.stderr.contains("backups prune"), "{cancelled:#?}");
     // A host that never comes back.
     bucket.interrupt(&format!("{BACKUP} --state-dir lost"));
     std::fs::remove_dir_all(bucket.desk.world.at("lost")).unwrap();
     bucket.interrupt(BACKUP);
-    let new = file_name(&bucket.run(&format!("{BACKUP} --restart")).with(0).path());
-    let listed = bucket.run(&format!("backups ls {FROM} --json")).with(0);
+    let new = file_name(&bucket.run(&format!("{BACKUP} --restart")).succeeds().path());
+    let listed = bucket.run(&format!("backups ls {FROM} --json")).succeeds();
     let statuses: Vec<_> = listed
         .json()
         .iter()
@@ -161,7 +161,7 @@ fn readers_need_no_flag_and_another_key_prunes_all_that_is_left() {
         .collect();
     assert_eq!(statuses[..2], ["verified", "complete"]);
 
-    bucket.run(&format!("col verify {new} {FROM}")).with(0);
+    bucket.run(&format!("col verify {new} {FROM}")).succeeds();
     let is_expected = |key: &str| {
         key.contains(&new) || key.contains(".backup_catalog.json") || key.ends_with(".append-only")
     };
@@ -170,15 +170,15 @@ fn readers_need_no_flag_and_another_key_prunes_all_that_is_left() {
     assert_eq!(left, [""; 0]);
     bucket
         .run(&format!("col verify {new} {FROM} --live"))
-        .with(0);
-    bucket.run(BACKUP).with(0);
+        .succeeds();
+    bucket.run(BACKUP).succeeds();
 }
 
 #[test]
 #[ignore = "thorough"]
 fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
     let bucket = WriteOnce::with(130);
-    let old = file_name(&bucket.run(BACKUP).with(0).path());
+    let old = file_name(&bucket.run(BACKUP).succeeds().path());
     let restore = format!("col restore {old} {FROM} --name Copy --batch-size 40 --resume");
     bucket
         .desk
@@ -192,10 +192,10 @@ fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
     });
     let running = support::program::start(bucket.desk.command(BACKUP));
     arrival.recv().unwrap();
-    bucket.desk.run(&other_host).with(11);
+    bucket.desk.run(&other_host).exits(Exit::Locked);
     running.signal(rustix::process::Signal::KILL);
     running.wait();
-    bucket.run(&format!("{BACKUP} --resume")).with(0);
+    bucket.run(&format!("{BACKUP} --resume")).succeeds();
 
     // An archive of the same second has the same name with a number.
     let is_there = |keys: Vec<String>| {
@@ -203,7 +203,7 @@ fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
             .any(|key| key.contains(&old) && !key.contains(&format!("{old}_")))
     };
     assert!(is_there(bucket.prune(1)));
-    bucket.run(&restore).with(0);
+    bucket.run(&restore).succeeds();
     assert!(!is_there(bucket.prune(1)));
 }
 
@@ -211,17 +211,17 @@ fn a_second_host_is_locked_out_and_a_running_restore_keeps_its_archive() {
 #[ignore = "thorough"]
 fn encrypted_differentials_are_written_once_too() {
     let bucket = WriteOnce::with(130);
-    let public = bucket.run("key new secret").with(0).stdout;
+    let public = bucket.run("key new secret").succeeds().stdout;
     let backup = format!(
         "{BACKUP} --differential --encrypt-to {} --resume",
         public.trim()
     );
     bucket.interrupt(&backup);
-    bucket.run(&backup).with(0);
-    let differential = file_name(&bucket.run(&backup).with(0).path());
+    bucket.run(&backup).succeeds();
+    let differential = file_name(&bucket.run(&backup).succeeds().path());
     assert!(differential.contains("_diff_"), "{differential}");
     let restore = format!("col restore {FROM} --latest --name Copy --decrypt-with secret");
-    bucket.run(&restore).with(0);
+    bucket.run(&restore).succeeds();
     bucket.desk.world.assert_equal("Article", "Copy");
 }
 
@@ -234,15 +234,15 @@ fn a_profile_asks_for_it_in_a_folder_too_and_excludes_what_deletes() {
     std::fs::write(config.join("config.toml"), profile).unwrap();
     for flags in ["--format json", "--verify --keep-last 1"] {
         let refused = desk.run(&format!("col backup Article -o out {flags}"));
-        assert!(refused.with(2).stderr.contains("`append_only`"));
+        assert!(refused.exits(Exit::Usage).stderr.contains("`append_only`"));
     }
-    desk.run("col backup Article -o out --verify").with(0);
+    desk.run("col backup Article -o out --verify").succeeds();
     desk.run("col clear Article --backup-to out --force")
-        .with(0);
+        .succeeds();
     assert!(desk.world.path().join("out/.append-only").exists());
     desk.run("backups prune --from out --keep-last 1 --force")
-        .with(0);
+        .succeeds();
     desk.run("col restore --from out --latest --name Copy")
-        .with(0);
+        .succeeds();
     assert_eq!(desk.world.store().count("Copy"), 30);
 }

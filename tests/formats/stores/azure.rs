@@ -88,7 +88,7 @@ fn a_prune_removes_the_directories_of_an_archive() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     runtime.spawn(async move { axum::serve(listener, router).await });
 
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let mut command = world.command("backups prune --from az://box --keep-last 1 --force");
     command.envs([
         ("AZURE_STORAGE_ENDPOINT", url.as_str()),
@@ -96,6 +96,6 @@ fn a_prune_removes_the_directories_of_an_archive() {
         ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
         ("AZURE_ALLOW_HTTP", "true"),
     ]);
-    start(command).wait().with(0);
+    start(command).wait().succeeds();
     assert_eq!(*paths.lock().unwrap(), BTreeSet::new());
 }

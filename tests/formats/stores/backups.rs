@@ -11,6 +11,7 @@ use elysiactl::sandbox::{Fault, Rule, When};
 use elysiactl::storage::Local;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
+use support::program::Exit;
 
 use crate::stores::desk::Desk;
 
@@ -136,7 +137,7 @@ fn thirty_nights_with_a_prune_after_each_leave_what_the_table_says() {
                 "backups prune --from {} --keep-daily 5 --keep-weekly 3 --keep-tag release --force",
                 place.address
             );
-            desk.run(&prune).with(0);
+            desk.run(&prune).succeeds();
             place.age_deletions();
         }
 
@@ -160,7 +161,7 @@ fn thirty_nights_with_a_prune_after_each_leave_what_the_table_says() {
             "backups prune --from {} --keep-last 99 --force",
             place.address
         );
-        desk.run(&prune).with(0);
+        desk.run(&prune).succeeds();
         let count = place.names().len();
         assert_eq!(count, expected.len() + 1, "{:#?}", place.names());
     }
@@ -187,10 +188,10 @@ fn an_archive_that_is_being_restored_survives_the_prunes_of_other_hosts() {
     for destination in ["backups", "s3://backups/nightly"] {
         let desk = Desk::with(130);
         let backup = format!("col backup Article -o {destination} --format jsonl --batch-size 40");
-        let archive = desk.run(&backup).with(0).path();
+        let archive = desk.run(&backup).succeeds().path();
         let name = archive.file_name().unwrap().to_str().unwrap().to_owned();
         std::thread::sleep(std::time::Duration::from_millis(1100));
-        desk.run(&backup).with(0);
+        desk.run(&backup).succeeds();
 
         let prune = format!("backups prune --from {destination} --keep-last 1 --force");
         let other_host = format!("{prune} --state-dir other");
@@ -199,19 +200,19 @@ fn an_archive_that_is_being_restored_survives_the_prunes_of_other_hosts() {
         );
         let running = restore_held(&desk, &restore);
         for words in [&prune, &other_host] {
-            assert_eq!(desk.run(words).with(0).stdout, "");
+            assert_eq!(desk.run(words).succeeds().stdout, "");
         }
         // Killed, it still needs the archive.
         running.signal(rustix::process::Signal::KILL);
         running.wait();
         desk.world.sandbox.faults().clear();
-        assert_eq!(desk.run(&other_host).with(0).stdout, "");
-        desk.run(&restore).with(0);
+        assert_eq!(desk.run(&other_host).succeeds().stdout, "");
+        desk.run(&restore).succeeds();
         desk.world.assert_equal("Article", "Copy");
-        let pruned = desk.run(&other_host).with(0);
+        let pruned = desk.run(&other_host).succeeds();
         assert_eq!(pruned.stdout.trim(), name);
         desk.run(&format!("col restore {name} --from {destination}"))
-            .with(10);
+            .exits(Exit::NotFound);
     }
 }
 
@@ -230,7 +231,7 @@ fn no_decision_depends_on_the_catalogue_file() {
         let catalogue = place.folder.join(".backup_catalog.json");
         let list = || {
             desk.run(&format!("backups ls --from {from}"))
-                .with(0)
+                .succeeds()
                 .stdout
         };
         let listed = list();
@@ -262,7 +263,7 @@ fn no_decision_depends_on_the_catalogue_file() {
             let plan = desk.run(&format!(
                 "backups prune --keep-last 1 --dry-run --json --from {from}"
             ));
-            let deleted = plan.with(0).json();
+            let deleted = plan.succeeds().json();
             let deleted: Vec<&str> = deleted
                 .iter()
                 .filter(|line| line["fate"] == "delete")
@@ -271,11 +272,12 @@ fn no_decision_depends_on_the_catalogue_file() {
             assert_eq!(deleted, names[..2], "{what} at {from}");
             let shown = desk
                 .run(&format!("backups show latest --json --from {from}"))
-                .with(0);
+                .succeeds();
             assert_eq!(shown.json()[0]["file"], *names[2], "{what} at {from}");
-            desk.run(&format!("backups check --from {from}")).with(13);
+            desk.run(&format!("backups check --from {from}"))
+                .exits(Exit::Difference);
             desk.run(&format!("col verify latest --from {from}"))
-                .with(0);
+                .succeeds();
             std::fs::remove_file(place.folder.join(format!(".{}.verified.json", names[2])))
                 .unwrap();
             if what == "wrong" {
@@ -316,8 +318,13 @@ fn a_verified_backup_deletes_older_archives_of_its_group_only() {
             "col backup Article -o {} --format jsonl --keep-last 2",
             place.address
         );
-        assert!(desk.run(&backup).with(2).stderr.contains("--verify"));
-        let made = desk.run(&format!("{backup} --verify")).with(0);
+        assert!(
+            desk.run(&backup)
+                .exits(Exit::Usage)
+                .stderr
+                .contains("--verify")
+        );
+        let made = desk.run(&format!("{backup} --verify")).succeeds();
         assert!(
             made.stderr.contains("2 archives deleted, 2 kept"),
             "{made:#?}"
@@ -332,7 +339,7 @@ fn a_verified_backup_deletes_older_archives_of_its_group_only() {
             "backups show latest:Article --json --from {}",
             place.address
         ));
-        let latest = &latest.with(0).json()[0];
+        let latest = &latest.succeeds().json()[0];
         assert_eq!(latest["file"], *file_name(&made.path()));
         assert_eq!(latest["status"], "verified");
     }
@@ -360,10 +367,10 @@ fn two_prunes_at_once_delete_old_archives_and_nothing_else() {
         );
         let both = [(), ()].map(|()| support::program::start(desk.command(&words)));
         for running in both {
-            running.wait().with(0);
+            running.wait().succeeds();
         }
         place.age_deletions();
-        desk.run(&words).with(0);
+        desk.run(&words).succeeds();
         let left = place.names();
         let mut expected = vec![".backup_catalog.json", ".photos.deleted"];
         expected.extend(names[9..].iter().map(String::as_str));
@@ -381,7 +388,7 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
         let from = place.address;
         let backup = |what: &str| {
             let words = format!("col backup {what} -o {from} --format jsonl");
-            desk.run(&words).with(0).path()
+            desk.run(&words).succeeds().path()
         };
         backup("Other");
         backup("Article");
@@ -395,23 +402,23 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
         backup("Article --schema-only");
 
         let restore = |words: &str| desk.run(&format!("col restore {words} --from {from}"));
-        let both = restore("--latest --name-suffix Copy").with(0);
+        let both = restore("--latest --name-suffix Copy").succeeds();
         let said = "`Article_full_20300101_000000` is incomplete";
         assert!(both.stderr.contains(said), "{both:#?}");
         assert!(both.stderr.contains("holds only a part"), "{both:#?}");
         for name in ["Article", "Other"] {
             desk.world.assert_equal(name, &format!("{name}Copy"));
         }
-        restore("--latest other --name One").with(0);
+        restore("--latest other --name One").succeeds();
         desk.world.assert_equal("Other", "One");
-        let ambiguous = restore("latest --name Two").with(2);
+        let ambiguous = restore("latest --name Two").exits(Exit::Usage);
         assert!(
             ambiguous.stderr.contains("latest:Article"),
             "{ambiguous:#?}"
         );
-        restore("latest:Missing").with(10);
+        restore("latest:Missing").exits(Exit::NotFound);
         for name in ["ArticleCopy", "OtherCopy", "One"] {
-            desk.run(&format!("col rm {name} --force")).with(0);
+            desk.run(&format!("col rm {name} --force")).succeeds();
         }
     }
 }

@@ -1,7 +1,7 @@
 //! One suite for every layout, compression and kind of destination.
 
 use elysiactl::sandbox::{Fault, Rule, Settings, When};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 use crate::stores::desk::Desk;
 use crate::stores::object_store::ObjectStore;
@@ -15,21 +15,22 @@ fn conforms(desk: &Desk, destination: &str, format: &str, codec: &str) {
         "col backup Article -o {destination} --format {format} --compression {codec} --batch-size 40 --resume"
     );
     desk.run_killed(&backup, 3, ("GET", "/v1/objects?class=Article&limit=40"));
-    let archive = desk.run(&backup).with(0).path();
+    let archive = desk.run(&backup).succeeds().path();
     let archive = archive.to_str().unwrap();
     assert!(archive.contains(destination), "{archive}");
-    desk.run(&format!("col verify {archive}")).with(0);
+    desk.run(&format!("col verify {archive}")).succeeds();
 
     let restore = format!("col restore {archive} --name Copy --batch-size 40 --resume");
     desk.run_killed(&restore, 3, ("POST", "/v1/batch/objects"));
-    desk.run(&restore).with(0);
+    desk.run(&restore).succeeds();
     desk.world.assert_equal("Article", "Copy");
 
-    desk.run(&format!("col diff Copy {archive}")).with(0);
-    desk.run(&format!("col verify {archive} --reseal")).with(0);
+    desk.run(&format!("col diff Copy {archive}")).succeeds();
+    desk.run(&format!("col verify {archive} --reseal"))
+        .succeeds();
     desk.run(&format!("col verify {archive} --live Copy"))
-        .with(0);
-    desk.run("col rm Copy --force").with(0);
+        .succeeds();
+    desk.run("col rm Copy --force").succeeds();
 }
 
 /// A row of the table: one layout at one kind of destination, by its `own` compression. The whole sweep
@@ -78,7 +79,7 @@ fn back_up(desk: &Desk, what: &str, format: &str, codec: &str) -> String {
     let words = format!(
         "col backup {what} -o s3://backups/{format}-{codec} --activate-tenants --format {format} --compression {codec} --state-dir {format}-{codec}"
     );
-    desk.run(&words).with(0).stdout.replace('\n', " ")
+    desk.run(&words).succeeds().stdout.replace('\n', " ")
 }
 
 /// On a local disk, the table of `roundtrip` does the same.
@@ -95,7 +96,7 @@ fn every_kind_of_collection_comes_back_from_an_object_store() {
         let archives = back_up(&desk, &names.join(" "), format, codec);
         let mut restore = other.command(&format!("col restore {archives}"));
         restore.envs(desk.store.environment());
-        start(restore).wait().with(0);
+        start(restore).wait().succeeds();
         for name in &names {
             let from = desk.world.store();
             let to = other.store();
@@ -126,11 +127,12 @@ fn every_kind_of_a_real_server_comes_back_from_an_object_store() {
         desk.run(&format!(
             "col restore {archives} --name-suffix Back --verify {at}"
         ))
-        .with(0);
-        desk.run(&format!("col rm {copies} --force {at}")).with(0);
+        .succeeds();
+        desk.run(&format!("col rm {copies} --force {at}"))
+            .succeeds();
     }
     desk.run(&format!("col rm {originals} --force {at}"))
-        .with(0);
+        .succeeds();
 }
 
 #[test]
@@ -150,7 +152,7 @@ fn the_requests_for_google_cloud_storage_conform() {
     conforms(&desk, "gs://backups/nightly", "parquet", "zstd");
     let ended = desk
         .run("col backup Article -o gs://backups/nightly")
-        .with(0);
+        .succeeds();
     assert!(!ended.stderr.contains("warning"), "{ended:#?}");
 }
 
@@ -172,10 +174,10 @@ fn another_object_store_conforms() {
     desk.run(&format!(
         "col backup Article -o {destination} --verify --keep-last 1"
     ))
-    .with(0);
+    .succeeds();
     let listed = desk
         .run(&format!("backups ls --from {destination}"))
-        .with(0);
+        .succeeds();
     assert_eq!(listed.stdout.matches("Article").count(), 1, "{listed:#?}");
 }
 
@@ -186,7 +188,7 @@ fn the_recipes_of_the_manual_work() {
     let lines = include_str!("../../../docs/howto/object-stores.md").lines();
     let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
     for words in commands.filter(|words| words.contains("s3://")) {
-        desk.run(words).with(0);
+        desk.run(words).succeeds();
     }
     desk.world.assert_equal("Article", "Restored");
 }
@@ -196,7 +198,7 @@ fn an_object_store_takes_jsonl_unless_told_otherwise_and_refuses_documents() {
     let desk = Desk::with(3);
     let archive = desk
         .run("col backup Article -o s3://backups")
-        .with(0)
+        .succeeds()
         .path();
     let name = archive.file_name().unwrap().to_str().unwrap();
     let keys = desk.store.keys();
@@ -204,7 +206,7 @@ fn an_object_store_takes_jsonl_unless_told_otherwise_and_refuses_documents() {
 
     desk.store.requests();
     let refused = desk.run("col backup Article -o s3://backups --format json");
-    assert!(refused.with(2).stderr.contains("jsonl"));
+    assert!(refused.exits(Exit::Usage).stderr.contains("jsonl"));
     assert_eq!(desk.store.requests(), []);
 }
 
@@ -213,7 +215,7 @@ fn an_object_store_takes_jsonl_unless_told_otherwise_and_refuses_documents() {
 fn a_clear_saves_its_backup_in_an_object_store() {
     let desk = Desk::with(50);
     desk.run("col clear Article --force --backup-to s3://backups/before")
-        .with(0);
+        .succeeds();
     assert_eq!(desk.world.store().count("Article"), 0);
     let keys = desk.store.keys();
     let manifest = keys.iter().find(|key| key.ends_with("/manifest.json"));
@@ -221,7 +223,7 @@ fn a_clear_saves_its_backup_in_an_object_store() {
     desk.run(&format!(
         "col restore s3://backups/{archive} --merge --force"
     ))
-    .with(0);
+    .succeeds();
     assert_eq!(desk.world.store().count("Article"), 50);
 }
 
@@ -233,7 +235,7 @@ fn parts_are_as_large_as_was_asked_for() {
         let words = format!(
             "col backup Article -o out{size} --format jsonl --workers 1 --part-size {size}"
         );
-        let archive = desk.run(&words).with(0).path();
+        let archive = desk.run(&words).succeeds().path();
         let objects = std::fs::read_dir(desk.world.path().join(archive).join("objects"));
         objects.unwrap().count()
     };
@@ -241,7 +243,7 @@ fn parts_are_as_large_as_was_asked_for() {
     let few = parts("4MB");
     assert!(many > few, "{many} and {few} parts");
     desk.run("col backup Article -o out --format jsonl --part-size 1GB")
-        .with(2);
+        .exits(Exit::Usage);
 }
 
 /// Neither reads anything before the other one has given way.
@@ -257,11 +259,11 @@ fn two_hosts(desk: &Desk) -> Ended {
         let over = over.clone();
         std::thread::spawn(move || over.send(running.wait()));
     }
-    let loser = ended.recv().unwrap().with(11);
+    let loser = ended.recv().unwrap().exits(Exit::Locked);
     let said = "another process is backing up `Article` into `s3://backups`: job ";
     assert!(loser.stderr.contains(said), "{loser:#?}");
     desk.world.sandbox.faults().clear();
-    let winner = ended.recv().unwrap().with(0);
+    let winner = ended.recv().unwrap().succeeds();
     desk.assert_whole(winner.path().to_str().unwrap());
     let keys = desk.store.keys();
     let manifests = keys.iter().filter(|key| key.ends_with("/manifest.json"));

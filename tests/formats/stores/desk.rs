@@ -21,7 +21,7 @@ impl Desk {
     /// One collection `Article` with `objects` objects, and an empty bucket.
     pub fn with(objects: usize) -> Desk {
         Desk {
-            world: World::with(objects),
+            world: World::with_objects(objects),
             store: ObjectStore::start(),
             variables: Vec::new(),
         }
@@ -78,7 +78,7 @@ impl Desk {
     /// All archives of the bucket are whole, and nothing else is there.
     #[track_caller]
     pub fn assert_whole(&self, archive: &str) {
-        self.run(&format!("col verify {archive} --live")).with(0);
+        self.run(&format!("col verify {archive} --live")).succeeds();
         let keys = self.store.keys();
         let archives: Vec<&str> = keys
             .iter()
@@ -96,7 +96,7 @@ impl Desk {
         }
         for archive in archives {
             self.run(&format!("col verify s3://{BUCKET}/{archive}"))
-                .with(0);
+                .succeeds();
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Mutex;
 
 use axum::http::Method;
-use support::program::Ended;
+use support::program::{Ended, Exit};
 
 use crate::stores::desk::Desk;
 use crate::stores::object_store::StoreFault;
@@ -21,11 +21,11 @@ fn a_backup_killed_at_each_write_to_the_store_is_resumed_and_leaves_nothing_over
     for number in support::sample::one_in(4, 0..) {
         let desk = Desk::with(130);
         if let Some(ended) = desk.run_among_faults(BACKUP, number, is_write, |_, _| None) {
-            ended.with(0);
+            ended.succeeds();
             assert!(number > 10, "only {number} writes");
             return;
         }
-        let ended = desk.run(BACKUP).with(0);
+        let ended = desk.run(BACKUP).succeeds();
         desk.assert_whole(ended.path().to_str().unwrap());
     }
 }
@@ -66,12 +66,12 @@ fn complete(desk: &Desk, words: &str, draws: &mut fastrand::Rng) -> Ended {
         let number = draws.usize(..60);
         let seed = draws.u64(..);
         if let Some(ended) = desk.run_among_faults(words, number, |_| true, failing(seed)) {
-            return ended.with(0);
+            return ended.succeeds();
         }
     }
     let never = |_: &Method| false;
     let ended = desk.run_among_faults(words, 0, never, failing(draws.u64(..)));
-    ended.expect("nobody killed it").with(0)
+    ended.expect("nobody killed it").succeeds()
 }
 
 /// The number of seeds is that of `ELYSIACTL_TEST_SEEDS`.
@@ -99,7 +99,7 @@ fn a_backup_and_a_restore_complete_while_the_store_fails_and_they_are_killed() {
 #[test]
 fn the_manifest_is_written_after_all_other_files_of_an_archive() {
     let desk = Desk::with(130);
-    let archive = desk.run(BACKUP).with(0).path();
+    let archive = desk.run(BACKUP).succeeds().path();
     let folder = archive.to_str().unwrap().replace("s3://", "/") + "/";
     let requests = desk.store.requests();
     let put = requests.iter().filter(|(method, _)| *method == Method::PUT);
@@ -122,7 +122,7 @@ fn a_store_that_never_answers_is_a_time_out_that_is_tried_again() {
     });
     let mut command = desk.command(BACKUP);
     command.env("AWS_TIMEOUT", "1s");
-    let ended = support::program::start(command).wait().with(0);
+    let ended = support::program::start(command).wait().succeeds();
     assert!(
         ended.stderr.contains("outage: cannot write "),
         "{}",
@@ -146,7 +146,7 @@ fn a_part_that_the_store_lost_is_noticed_before_the_archive_is_published() {
         }
         None
     });
-    let ended = desk.run(BACKUP).with(8);
+    let ended = desk.run(BACKUP).exits(Exit::Mismatch);
     assert!(
         ended
             .stderr
@@ -172,7 +172,9 @@ fn wrong_credentials_are_refused_with_the_variables_to_set() {
     let desk = Desk::with(3);
     let mut command = desk.command(BACKUP);
     command.env("AWS_SECRET_ACCESS_KEY", "wrong");
-    let ended = support::program::start(command).wait().with(12);
+    let ended = support::program::start(command)
+        .wait()
+        .exits(Exit::Unauthorised);
     assert!(
         ended.stderr.contains("AWS_SECRET_ACCESS_KEY"),
         "{}",
@@ -192,7 +194,7 @@ fn a_lease_that_is_deleted_while_it_is_read_does_not_stop_a_backup() {
         }
         None
     });
-    desk.run("col backup Article -o s3://backups").with(0);
+    desk.run("col backup Article -o s3://backups").succeeds();
     assert!(!desk.store.file(name).exists());
 }
 

@@ -14,12 +14,14 @@ const PAGE: &str = "<ListBucketResult><CommonPrefixes><Prefix>a//</Prefix></Comm
 #[test]
 fn keys_that_no_archive_can_have_do_not_stop_a_listing() {
     let desk = Desk::with(3);
-    desk.run("col backup Article -o s3://backups/a").with(0);
+    desk.run("col backup Article -o s3://backups/a").succeeds();
     let is_first = AtomicBool::new(true);
     desk.store.fail(move |_, path| {
         let is_struck = path == "/backups" && is_first.swap(false, Ordering::SeqCst);
         is_struck.then_some(StoreFault::Answer(200, PAGE))
     });
-    let listed = desk.run("backups ls --json --from s3://backups/a").with(0);
+    let listed = desk
+        .run("backups ls --json --from s3://backups/a")
+        .succeeds();
     assert_eq!(listed.json()[0]["status"], "complete");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use elysiactl::sandbox::{Activity, sample_definition};
 use serde_json::json;
-use support::program::World;
+use support::program::{Exit, World};
 
 use crate::stores::backups::{Place, places};
 use crate::stores::desk::Desk;
@@ -43,14 +43,14 @@ fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
     let store = desk.world.store();
     let address = place.address;
     let backup = |name: &str| format!("col backup {name} -o {address} --skip-inactive {flags}");
-    let first = desk.run(&backup("Doc")).with(0).path();
+    let first = desk.run(&backup("Doc")).succeeds().path();
     store.fill("Doc", 4, 4, 2);
-    desk.run(&backup("Doc")).with(0);
+    desk.run(&backup("Doc")).succeeds();
     let mark_of_restore = |tenant: &str| {
         let archive = first.display();
         let before = marks(place);
         let words = format!("col restore {archive} --tenant {tenant} --replace --force");
-        desk.run(&words).with(0);
+        desk.run(&words).succeeds();
         marks(place).difference(&before).next().unwrap().clone()
     };
     let spent = mark_of_restore("a");
@@ -60,7 +60,7 @@ fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
 
     // This backup sees both marks, and reads only `a`. It removes that mark itself, unless it is killed before.
     store.set_activity("Doc", "b", Activity::Cold);
-    desk.run(&backup("Doc")).with(0);
+    desk.run(&backup("Doc")).succeeds();
     put(&spent);
     let _ = std::fs::remove_dir_all(place.folder.join(".revisions").join(&spent));
     let unseen = ".Doc_job-1.restored";
@@ -73,7 +73,7 @@ fn assert_only_obsolete_marks_go(desk: &Desk, place: &Place, flags: &str) {
     assert_eq!(marks(place).len(), 5);
 
     let prune = format!("backups prune --from {address} --keep-last 9 --force");
-    let pruned = desk.run(&prune).with(0);
+    let pruned = desk.run(&prune).succeeds();
     // Without a marker file, an unfinished backup cannot be told from an interrupted copy, which must not stay unseen.
     let warnings = Vec::from_iter(pruned.stderr.lines().filter(|it| it.contains("warning")));
     assert_eq!(
@@ -107,15 +107,15 @@ fn a_prune_keeps_the_marks_that_an_unfinished_append_only_backup_needs() {
 
 #[test]
 fn a_half_copied_archive_at_an_append_only_destination_stops_a_replacement() {
-    let world = World::with(30);
+    let world = World::with_objects(30);
     let backup = "col backup Article -o out --append-only --format jsonl";
-    world.run(backup).with(0);
+    world.run(backup).succeeds();
     world.store().fill("Article", 10, 4, 2);
-    let newest = world.path().join(world.run(backup).with(0).path());
+    let newest = world.path().join(world.run(backup).succeeds().path());
     let name = newest.file_name().unwrap().to_str().unwrap();
     std::fs::remove_file(newest.join("manifest.json")).unwrap();
     std::fs::remove_file(newest.with_file_name(format!(".{name}.report.json"))).unwrap();
     let replace = "col restore --latest Article --from out --replace --force";
-    world.run(replace).with(14);
+    world.run(replace).exits(Exit::Incompatible);
     assert_eq!(world.store().count("Article"), 40);
 }

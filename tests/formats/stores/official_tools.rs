@@ -22,7 +22,7 @@ fn the_endpoint_in_a_section_of_services_wins_over_that_of_the_profile() {
     command
         .env_remove("AWS_ENDPOINT_URL")
         .env("AWS_CONFIG_FILE", file);
-    start(command).wait().with(0);
+    start(command).wait().succeeds();
     assert!(other.requests().is_empty());
 }
 
@@ -64,6 +64,6 @@ fn an_identity_provider_that_cannot_be_reached_is_tried_again() {
         // The reason is announced from the second failure on.
         (path == "/backups" && seen.fetch_add(1, Ordering::SeqCst) < 2).then_some(away)
     });
-    let ended = desk.run("col backup Article -o s3://backups").with(0);
+    let ended = desk.run("col backup Article -o s3://backups").succeeds();
     assert!(ended.stderr.contains("IDPCommunicationError"), "{ended:#?}");
 }

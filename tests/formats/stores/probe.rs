@@ -16,7 +16,7 @@ fn the_probe_waits_for_a_limit_on_writes_and_keeps_no_refused_connection() {
         (is_probe && writes.fetch_add(1, Ordering::SeqCst) == 1)
             .then_some(StoreFault::Answer(429, ""))
     });
-    let ended = desk.run("col backup Article -o s3://backups/a").with(0);
+    let ended = desk.run("col backup Article -o s3://backups/a").succeeds();
     assert!(!ended.stderr.contains("outage:"), "{ended:#?}");
     let uploads = desk.store.uploads();
     let refused = uploads.iter().find(|it| it.contains_key("if-match"));

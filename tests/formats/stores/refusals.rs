@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::http::Method;
 use elysiactl::sandbox::{Activity, sample_definition};
+use support::program::Exit;
 
 use crate::stores::desk::Desk;
 use crate::stores::object_store::{DENIED, StoreFault};
@@ -35,7 +36,11 @@ fn is_part(path: &str) -> bool {
 fn a_refused_backup_names_cause_and_remedy() {
     let desk = Desk::with(3);
     for (fault, code, said) in [
-        (EXPIRED, 5, ["expired (ExpiredToken)", "AWS_SESSION_TOKEN"]),
+        (
+            EXPIRED,
+            Exit::Exhausted,
+            ["expired (ExpiredToken)", "AWS_SESSION_TOKEN"],
+        ),
         (
             refusal!(
                 400,
@@ -43,34 +48,38 @@ fn a_refused_backup_names_cause_and_remedy() {
                 "The region 'us-east-1' is wrong",
                 "<Region>eu-west-1</Region>"
             ),
-            2,
+            Exit::Usage,
             ["another region", "AWS_REGION=eu-west-1"],
         ),
         (
             StoreFault::Moved,
-            2,
+            Exit::Usage,
             ["another region", "AWS_REGION=eu-north-1"],
         ),
         (
             refusal!(400, "InvalidRequest", "Server side encryption is required"),
-            7,
+            Exit::TargetRefused,
             ["server-side encryption", "AWS_SERVER_SIDE_ENCRYPTION"],
         ),
-        (DENIED, 12, ["(AccessDenied)", "demands encryption"]),
+        (
+            DENIED,
+            Exit::Unauthorised,
+            ["(AccessDenied)", "demands encryption"],
+        ),
         (
             refusal!(400, "XMinioAdminBucketQuotaExceeded", "Quota"),
-            5,
+            Exit::Exhausted,
             ["is full", "quota"],
         ),
         (
             refusal!(409, "ObjectLockedByBucketPolicy", "Locked"),
-            7,
+            Exit::TargetRefused,
             ["has locked", "--append-only"],
         ),
     ] {
         desk.store
             .fail(move |method, _| (method == Method::PUT).then_some(fault));
-        let ended = desk.run(BACKUP).with(code);
+        let ended = desk.run(BACKUP).exits(code);
         let says = |words: &str| ended.stderr.contains(words);
         assert!(said.into_iter().all(says), "{ended:#?}");
         assert!(
@@ -87,11 +96,11 @@ fn an_unknown_key_with_a_token_that_has_ended_has_expired() {
     desk.store.fail(move |_, _| Some(unknown));
     // The claims are `{"exp":1}` and `{"exp":99999999999}`.
     for (token, code) in [
-        ("a.eyJleHAiOjF9.b", 5),
-        ("a.eyJleHAiOjk5OTk5OTk5OTk5fQ.b", 12),
+        ("a.eyJleHAiOjF9.b", Exit::Exhausted),
+        ("a.eyJleHAiOjk5OTk5OTk5OTk5fQ.b", Exit::Unauthorised),
     ] {
         desk.variables = vec![("AWS_SESSION_TOKEN".to_owned(), token.to_owned())];
-        desk.run(BACKUP).with(code);
+        desk.run(BACKUP).exits(code);
     }
 }
 
@@ -103,7 +112,7 @@ fn a_refused_delete_names_the_flag() {
     for fault in [DENIED, StoreFault::Answer(200, within_200)] {
         desk.store
             .fail(move |method, _| (method == Method::POST).then_some(fault));
-        let ended = desk.run(BACKUP).with(12);
+        let ended = desk.run(BACKUP).exits(Exit::Unauthorised);
         assert!(ended.stderr.contains("--append-only"), "{ended:#?}");
     }
 }
@@ -122,10 +131,10 @@ fn a_backup_and_a_restore_resume_after_their_token_has_expired() {
     let restore = "col restore --from s3://backups/a --latest --name Copy --resume";
     for words in [BACKUP, restore] {
         expire();
-        let ended = desk.run(words).with(5);
+        let ended = desk.run(words).exits(Exit::Exhausted);
         assert!(ended.stderr.contains("have expired"), "{ended:#?}");
         desk.store.heal();
-        desk.run(words).with(0);
+        desk.run(words).succeeds();
     }
     desk.world.assert_equal("Article", "Copy");
 }
@@ -134,7 +143,7 @@ fn a_backup_and_a_restore_resume_after_their_token_has_expired() {
 #[ignore = "thorough"]
 fn an_archive_in_cold_storage_is_not_called_damaged() {
     let desk = Desk::with(30);
-    let archive = desk.run(BACKUP).with(0).path();
+    let archive = desk.run(BACKUP).succeeds().path();
     let cold = refusal!(403, "InvalidObjectState", "Not valid for the storage class");
     for file in ["/objects/part-", "/schema.json"] {
         desk.store.fail(move |method, path| {
@@ -142,14 +151,16 @@ fn an_archive_in_cold_storage_is_not_called_damaged() {
         });
         for command in ["verify", "restore --name Copy"] {
             let ended = desk.run(&format!("col {command} {}", archive.display()));
-            let ended = ended.with(6);
+            let ended = ended.exits(Exit::SourceRefused);
             assert!(ended.stderr.contains("restore-object"), "{ended:#?}");
         }
     }
     desk.run("col restore --from s3://backups/a --latest")
-        .with(6);
+        .exits(Exit::SourceRefused);
     desk.store.heal();
-    let listed = desk.run("backups ls --json --from s3://backups/a").with(0);
+    let listed = desk
+        .run("backups ls --json --from s3://backups/a")
+        .succeeds();
     assert_eq!(listed.json()[0]["status"], "complete");
 }
 
@@ -159,8 +170,8 @@ fn a_base_in_cold_storage_is_a_problem_until_the_next_backup() {
     let desk = Desk::with(30);
     let night = "col backup --all -o s3://backups/a --differential --verify";
     let status = "status --from s3://backups/a";
-    let base = desk.run(night).with(0).path();
-    assert!(desk.run(night).with(0).stdout.contains("_diff_"));
+    let base = desk.run(night).succeeds().path();
+    assert!(desk.run(night).succeeds().stdout.contains("_diff_"));
     let refuse = |fault: StoreFault| {
         let base = base.file_name().unwrap().display().to_string();
         desk.store.fail(move |method, path| {
@@ -170,15 +181,20 @@ fn a_base_in_cold_storage_is_a_problem_until_the_next_backup() {
         });
     };
     refuse(DENIED);
-    desk.run(status).with(0);
+    desk.run(status).succeeds();
     refuse(refusal!(
         403,
         "InvalidObjectState",
         "Not valid for the storage class"
     ));
-    assert!(desk.run(status).with(13).stdout.contains("cold storage"));
-    assert!(desk.run(night).with(0).stdout.contains("_full_"));
-    desk.run(status).with(0);
+    assert!(
+        desk.run(status)
+            .exits(Exit::Difference)
+            .stdout
+            .contains("cold storage")
+    );
+    assert!(desk.run(night).succeeds().stdout.contains("_full_"));
+    desk.run(status).succeeds();
 }
 
 #[test]
@@ -194,19 +210,24 @@ fn a_holder_in_cold_storage_is_a_problem_and_costs_only_its_tenants() {
     }
     store.fill("Doc", 20, 4, 1);
     let night = "col backup Doc -o s3://backups/a --skip-inactive --verify";
-    let holder = desk.run(night).with(0).path();
+    let holder = desk.run(night).succeeds().path();
     store.set_activity("Doc", "b", Activity::Cold);
-    desk.run(night).with(0);
+    desk.run(night).succeeds();
     let status = "status Doc --from s3://backups/a";
-    desk.run(status).with(0);
+    desk.run(status).succeeds();
     let holder = format!("{}/", holder.file_name().unwrap().display());
     let cold = refusal!(403, "InvalidObjectState", "Not valid for the storage class");
     desk.store.fail(move |method, path| {
         (method == Method::GET && is_part(path) && path.contains(&holder)).then_some(cold)
     });
-    assert!(desk.run(status).with(13).stdout.contains("cold storage"));
+    assert!(
+        desk.run(status)
+            .exits(Exit::Difference)
+            .stdout
+            .contains("cold storage")
+    );
     let restore = "col restore --latest Doc --from s3://backups/a --name Copy --verify";
-    let ended = desk.run(restore).with(3);
+    let ended = desk.run(restore).exits(Exit::Incomplete);
     assert!(ended.stderr.contains("cold storage"), "{ended:#?}");
     assert_eq!(Vec::from_iter(store.tenants("Copy").into_keys()), ["a"]);
     assert_eq!(store.count("Copy"), 10);
@@ -217,10 +238,10 @@ fn a_holder_in_cold_storage_is_a_problem_and_costs_only_its_tenants() {
 fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
     let desk = Desk::with(30);
     desk.run(&format!("{BACKUP} --batch-size 10 --part-size 1 --verify"))
-        .with(0);
+        .succeeds();
     let status = "status --from s3://backups/a";
     desk.store.requests();
-    desk.run(status).with(0);
+    desk.run(status).succeeds();
     let requests = desk.store.requests();
     desk.store.fail(move |method, path| {
         let is_warm = requests.contains(&(Method::GET, path.to_owned()));
@@ -229,7 +250,12 @@ fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
             _ => refusal!(403, "InvalidObjectState", "Not valid for the access tier"),
         })
     });
-    assert!(desk.run(status).with(13).stdout.contains("cold storage"));
+    assert!(
+        desk.run(status)
+            .exits(Exit::Difference)
+            .stdout
+            .contains("cold storage")
+    );
 }
 
 #[test]
@@ -237,20 +263,22 @@ fn an_archive_tier_is_noticed_although_status_keeps_one_part_out_of_it() {
 fn archives_that_may_be_listed_and_not_read_are_not_called_missing() {
     let desk = Desk::with(3);
     desk.world.store().fill("Other", 3, 4, 1);
-    desk.run(BACKUP).with(0);
+    desk.run(BACKUP).succeeds();
     desk.store
         .fail(|_, path| path.contains("/Article_full_").then_some(DENIED));
     let refused = |words: &str| {
-        let ended = desk.run(&format!("{words} --from s3://backups/a")).with(12);
+        let ended = desk
+            .run(&format!("{words} --from s3://backups/a"))
+            .exits(Exit::Unauthorised);
         let (_, error) = ended.stderr.split_once("error:").unwrap();
         assert!(error.contains("(AccessDenied)"), "{ended:#?}");
     };
     refused("col restore latest --name Copy");
-    desk.run("col backup Other -o s3://backups/a").with(0);
+    desk.run("col backup Other -o s3://backups/a").succeeds();
     refused("col restore latest:Article --name Copy");
     refused("backups show latest:Article");
     desk.run("col restore latest:Missing --from s3://backups/a")
-        .with(10);
+        .exits(Exit::NotFound);
 }
 
 #[test]
@@ -258,7 +286,7 @@ fn a_store_that_denies_missing_objects_gets_its_hint() {
     let desk = Desk::with(3);
     desk.store
         .fail(|_, path| path.ends_with("/.append-only").then_some(DENIED));
-    let ended = desk.run(BACKUP).with(12);
+    let ended = desk.run(BACKUP).exits(Exit::Unauthorised);
     assert!(ended.stderr.contains("s3:ListBucket"), "{ended:#?}");
 }
 
@@ -283,7 +311,9 @@ fn an_azure_token_with_a_start_time_expires() {
          00:00:00 GMT] - Expiry [Tue, 02 Jun 2026 00:00:00 GMT]</AuthenticationErrorDetail>"
     );
     desk.store.fail(move |_, _| Some(expired));
-    let ended = desk.run("col backup Article -o az://backups/a").with(5);
+    let ended = desk
+        .run("col backup Article -o az://backups/a")
+        .exits(Exit::Exhausted);
     assert!(ended.stderr.contains("have expired"), "{ended:#?}");
 }
 
@@ -294,7 +324,7 @@ fn a_deletion_that_takes_longer_than_the_retries_survives_a_failure() {
     desk.variables
         .push(("AWS_DISABLE_BULK_DELETE".to_owned(), "true".to_owned()));
     desk.run(&format!("{BACKUP} --batch-size 1 --part-size 1"))
-        .with(0);
+        .succeeds();
     let old = desk.store.keys();
     // Twenty objects are deleted at a time, so the failure comes after two delays, and just after a success.
     let seen = AtomicU32::new(0);
@@ -319,7 +349,7 @@ fn a_deletion_that_takes_longer_than_the_retries_survives_a_failure() {
     .unwrap();
     std::fs::write(mark, r#"{"version":1,"time":"2020-01-01T00:00:00Z"}"#).unwrap();
     desk.run(&format!("{BACKUP} --verify --keep-last 1 --retry-for 2s"))
-        .with(0);
+        .succeeds();
     let left = desk.store.keys();
     assert!(
         !left.iter().any(|it| is_part(it) && old.contains(it)),
@@ -350,7 +380,7 @@ fn credentials_that_were_renewed_in_their_file_are_read_again() {
             EXPIRED
         })
     });
-    support::program::start(command).wait().with(0);
+    support::program::start(command).wait().succeeds();
     assert!(
         desk.store
             .uploads()
@@ -369,9 +399,14 @@ fn a_profile_can_be_made_for_credentials_that_may_not_delete() {
             .then_some(DENIED)
     });
     let init = "config init -o s3://backups/a";
-    assert!(desk.run(init).with(12).stdout.contains("--append-only"));
+    assert!(
+        desk.run(init)
+            .exits(Exit::Unauthorised)
+            .stdout
+            .contains("--append-only")
+    );
     for words in [&format!("{init} --append-only"), "col backup", "status"] {
-        desk.run(words).with(0);
+        desk.run(words).succeeds();
     }
 }
 
@@ -387,7 +422,7 @@ fn an_error_within_the_reply_to_a_bulk_delete_is_retried() {
         let fails = method == Method::POST && seen.fetch_add(1, Ordering::SeqCst) < 2;
         fails.then_some(StoreFault::Answer(200, failed))
     });
-    let ended = desk.run(BACKUP).with(0);
+    let ended = desk.run(BACKUP).succeeds();
     assert!(ended.stderr.contains("(InternalError)"), "{ended:#?}");
     desk.assert_whole(ended.path().to_str().unwrap());
 }
@@ -401,7 +436,7 @@ fn a_store_without_bulk_delete_and_checksums_works() {
         let is_first_put = method == Method::PUT && is_first.swap(false, Ordering::SeqCst);
         (method == Method::POST || is_first_put).then_some(refusal!(501, "NotImplemented", "No"))
     });
-    let archive = desk.run(BACKUP).with(0).path();
+    let archive = desk.run(BACKUP).succeeds().path();
     let uploads = desk.store.uploads();
     let has_checksum = |at: &usize| uploads[*at].contains_key("x-amz-checksum-sha256");
     let with_checksum: Vec<usize> = (0..uploads.len()).filter(has_checksum).collect();
@@ -419,7 +454,7 @@ fn every_upload_has_a_checksum_and_the_chosen_encryption() {
     ] {
         desk.variables.push((name.to_owned(), value.to_owned()));
     }
-    desk.run(&format!("{BACKUP} --verify")).with(0);
+    desk.run(&format!("{BACKUP} --verify")).succeeds();
     let uploads = desk.store.uploads();
     assert!(uploads.len() > 5);
     for headers in uploads {
@@ -431,7 +466,7 @@ fn every_upload_has_a_checksum_and_the_chosen_encryption() {
         );
     }
     desk.variables[0].1 = "rot13".to_owned();
-    desk.run(BACKUP).with(2);
+    desk.run(BACKUP).exits(Exit::Usage);
 }
 
 #[test]
@@ -444,7 +479,7 @@ fn an_upload_gets_time_according_to_its_size() {
     desk.store
         .fail(move |method, path| (method == Method::PUT && is_part(path)).then_some(slow));
     let words = format!("{BACKUP} --compression none --workers 1 --batch-size 2000 --retry-for 1s");
-    desk.run(&words).with(0);
+    desk.run(&words).succeeds();
 }
 
 #[test]
@@ -459,13 +494,13 @@ fn federated_credentials_of_google_are_refused_with_a_way_out() {
         ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
     ];
     let backup = "col backup Article -o gs://backups/a";
-    let refused = desk.run(backup).with(2);
+    let refused = desk.run(backup).exits(Exit::Usage);
     for words in ["federated credentials", "GOOGLE_BEARER_TOKEN"] {
         assert!(refused.stderr.contains(words), "{refused:#?}");
     }
     desk.variables
         .push(("GOOGLE_BEARER_TOKEN".to_owned(), "token".to_owned()));
-    desk.run(backup).with(0);
+    desk.run(backup).succeeds();
     let uploads = desk.store.uploads();
     assert!(uploads.iter().all(|it| it.contains_key("content-md5")));
 }

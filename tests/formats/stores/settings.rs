@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use support::program::start;
+use support::program::{Exit, start};
 
 use crate::stores::desk::Desk;
 
@@ -27,13 +27,13 @@ fn a_profile_has_credentials_and_endpoint() {
 
     let words = "col backup Article -o s3://backups";
     let with = |profile: &str| start(command(&desk, words, &[("AWS_PROFILE", profile)])).wait();
-    let archive = with("backup").with(0).path();
+    let archive = with("backup").succeeds().path();
     assert!(archive.starts_with("s3://backups"));
     for (profile, why) in [
         ("people", "gets its credentials by `sso_session`"),
         ("other", "there is no AWS profile `other`"),
     ] {
-        let ended = with(profile).with(2);
+        let ended = with(profile).exits(Exit::Usage);
         assert!(ended.stderr.contains(why), "{ended:#?}");
     }
 }

@@ -12,7 +12,7 @@ const BACKUP: &str = "col backup Article -o s3://backups/a";
 #[test]
 fn a_tag_that_is_refused_with_quotes_is_sent_without_them() {
     let desk = Arc::new(Desk::with(3));
-    desk.run(BACKUP).with(0);
+    desk.run(BACKUP).succeeds();
     let watched = desk.clone();
     let bare = Arc::new(Mutex::new(0));
     let count = bare.clone();
@@ -22,7 +22,7 @@ fn a_tag_that_is_refused_with_quotes_is_sent_without_them() {
         *count.lock().unwrap() += usize::from(!is_quoted);
         is_quoted.then_some(StoreFault::Answer(412, ""))
     });
-    let ended = desk.run(BACKUP).with(0);
+    let ended = desk.run(BACKUP).succeeds();
     desk.store.heal();
     assert!(!ended.stderr.contains("412"), "{ended:#?}");
     assert_ne!(*bare.lock().unwrap(), 0);

@@ -55,7 +55,7 @@ fn archives_with_many_parts_are_opened_one_at_a_time() {
     );
     let archive = desk
         .run(&format!("{backup} --batch-size 1 --part-size 1"))
-        .with(0)
+        .succeeds()
         .path();
     for day in 1..=3 {
         let copy = archive.with_file_name(format!("Article_full_2020010{day}_000000"));
@@ -69,13 +69,13 @@ fn archives_with_many_parts_are_opened_one_at_a_time() {
         );
     }
     // The newest archive is small, as a differential would be.
-    desk.run(&backup).with(0);
+    desk.run(&backup).succeeds();
 
     let late = StoreFault::Late(std::time::Duration::from_millis(100));
     desk.store
         .fail(move |_, path| path.ends_with("/manifest.json").then_some(late));
     desk.run("backups prune --from s3://backups/a --keep-last 1 --dry-run")
-        .with(0);
+        .succeeds();
 
     let mut reads = desk.store.requests();
     reads.retain(|(method, path)| {

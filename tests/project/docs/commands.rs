@@ -153,15 +153,15 @@ fn the_reference_of_the_commands_is_current() {
 
 #[test]
 fn the_short_help_of_a_job_fits_on_two_screens_and_the_long_one_has_groups() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     for command in &JOBS[..4] {
         let mut narrow = world.command(&format!("{command} -h"));
         narrow.env("COLUMNS", "80");
-        let short = start(narrow).wait().with(0).stdout;
+        let short = start(narrow).wait().succeeds().stdout;
         assert!(short.lines().count() <= 2 * 24, "{short}");
         assert!(short.contains("--resume") && !short.contains("--grace"));
 
-        let long = world.run(&format!("{command} --help")).with(0).stdout;
+        let long = world.run(&format!("{command} --help")).succeeds().stdout;
         assert!(long.contains("--grace"), "{long}");
         let (_, rest) = long.split_once("\nOptions:\n").unwrap();
         let (ungrouped, _) = rest.split_once("\nSelection:\n").unwrap();

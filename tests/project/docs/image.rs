@@ -25,28 +25,28 @@ fn in_image(world: &World, words: &str) -> Ended {
 
 #[test]
 fn the_output_of_a_profile_holds_in_the_image() {
-    let world = World::with(3);
-    in_image(&world, "col backup Article").with(0);
+    let world = World::with_objects(3);
+    in_image(&world, "col backup Article").succeeds();
     assert_eq!(world.archives("data/backups").len(), 1);
 
     let init = format!("config init --output {}", world.at("vault"));
-    world.run(&init).with(0);
-    assert_eq!(in_image(&world, "col backup -q").with(0).stderr, "");
+    world.run(&init).succeeds();
+    assert_eq!(in_image(&world, "col backup -q").succeeds().stderr, "");
     assert_eq!(world.archives("vault").len(), 1);
     assert_eq!(world.archives("data/backups").len(), 1);
-    in_image(&world, "status").with(0);
+    in_image(&world, "status").succeeds();
 }
 
 #[test]
 fn a_variable_that_overrules_the_output_of_the_profile_is_reported_despite_quiet() {
-    let world = World::with(3);
+    let world = World::with_objects(3);
     let own = world.at("vault");
     let other = world.at("elsewhere");
-    world.run(&format!("config init --output {own}")).with(0);
+    world.run(&format!("config init --output {own}")).succeeds();
     let said = |words: &str, output: &str| {
         let mut command = world.command(&format!("col backup -q {words}"));
         command.env("ELYSIACTL_OUTPUT", output);
-        start(command).wait().with(0).stderr
+        start(command).wait().succeeds().stderr
     };
     for words in ["", "Article", "--keep-last 3", "Article --schema-only"] {
         let said = said(words, &other);

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use elysiactl::sandbox::{Activity, Fault, Rule, When, sample_definition};
 use rustix::process::{Pid, Signal, kill_process_group};
-use support::program::{Moment, Running, World, start};
+use support::program::{Exit, Moment, Running, World, start};
 
 use crate::docs::{pages, warnings};
 
@@ -76,7 +76,7 @@ fn pods(job: &str, limit: &str) -> Recipe {
 
 /// A server with an ordinary collection and one with an inactive tenant, and `elysiactl` and `scontrol` in `bin`.
 fn world() -> World {
-    let world = World::with(230);
+    let world = World::with_objects(230);
     let mut definition = sample_definition("Tenanted");
     definition["multiTenancyConfig"] = serde_json::json!({"enabled": true});
     let store = world.store();
@@ -144,7 +144,7 @@ impl Recipe {
         let faults = world.sandbox.faults();
         let archives = |collection: &str| {
             let listed = world.run(&format!("backups ls {collection} --json"));
-            let mut lines = listed.with(0).json();
+            let mut lines = listed.succeeds().json();
             lines.retain(|line| line["status"] == "verified" && line["format"] == "jsonl");
             lines.len()
         };
@@ -185,7 +185,7 @@ impl Recipe {
         assert_eq!(world.store().tenants("Tenanted")["cold"], Activity::Cold);
         let restore = "col restore --from backups --latest --name-suffix Copy";
         // No archive holds the offloaded tenant.
-        let said = world.run(restore).with(3).stderr;
+        let said = world.run(restore).exits(Exit::Incomplete).stderr;
         assert!(said.contains("are not restored: far"), "{said}");
         world.assert_equal("Article", "ArticleCopy");
         assert_eq!(world.store().count("TenantedCopy"), 10);
@@ -303,7 +303,7 @@ fn the_last_kubernetes_job_succeeds_only_when_every_share_is_done() {
     assert_eq!(share(0), [8]);
     assert_eq!(last_step(), [0]);
     let restore = "col restore --from backups --latest --name-suffix Copy";
-    world.run(restore).with(0);
+    world.run(restore).succeeds();
     world.assert_equal("Article", "ArticleCopy");
 }
 
@@ -345,7 +345,7 @@ fn is_requeued_three_times_at_most_and_never_after_scancel(world: &World, path: 
     let task = |restarts| array_task(batch_script(world, path, words, restarts), 1);
     faults.add(Rule::any(When::Nth(1..=u64::MAX), Fault::ResetBefore));
     for restarts in 0..=3 {
-        task(restarts).wait().with(5);
+        task(restarts).wait().exits(Exit::Exhausted);
         assert_eq!(was_requeued(world), restarts < 3);
     }
     faults.clear();
@@ -364,7 +364,7 @@ fn is_requeued_three_times_at_most_and_never_after_scancel(world: &World, path: 
         } else {
             task.signal(Signal::USR1);
         }
-        task.wait().with(4);
+        task.wait().exits(Exit::Interrupted);
         assert_eq!(was_requeued(world), !is_cancelled);
         faults.clear();
     }
@@ -374,11 +374,11 @@ fn is_requeued_three_times_at_most_and_never_after_scancel(world: &World, path: 
 fn the_slurm_array_of_collections() {
     let world = world();
     let task = |task| array_task(batch_script(&world, SLURM, "", 0), task).wait();
-    task(2).with(0);
+    task(2).succeeds();
     assert!(!was_requeued(&world));
     is_requeued_three_times_at_most_and_never_after_scancel(&world, SLURM, "");
-    task(1).with(0);
-    world.run("backups check Article Tenanted").with(0);
+    task(1).succeeds();
+    world.run("backups check Article Tenanted").succeeds();
 }
 
 #[test]
@@ -387,15 +387,15 @@ fn the_slurm_array_of_shares_and_its_last_step() {
     let world = world();
     let backup = "col backup Article -o backups --verify";
     let script = |words| batch_script(&world, SLURM_PARTITIONS, words, 0);
-    array_task(script(backup), 0).wait().with(0);
+    array_task(script(backup), 0).wait().succeeds();
     is_requeued_three_times_at_most_and_never_after_scancel(&world, SLURM_PARTITIONS, backup);
-    start(script("jobs finish")).wait().with(5);
+    start(script("jobs finish")).wait().exits(Exit::Exhausted);
     assert!(!was_requeued(&world));
 
-    array_task(script(backup), 1).wait().with(0);
-    start(script("jobs finish")).wait().with(0);
+    array_task(script(backup), 1).wait().succeeds();
+    start(script("jobs finish")).wait().succeeds();
     assert!(!was_requeued(&world));
-    world.run("backups check Article").with(0);
+    world.run("backups check Article").succeeds();
 }
 
 #[test]
@@ -413,12 +413,12 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
     ] {
         let first = world();
         let second = world();
-        second.run("col rm Article Tenanted --force").with(0);
+        second.run("col rm Article Tenanted --force").succeeds();
         crontab().install(&first);
         crontab().install(&second);
         assert_eq!(crontab().night(&first), [0]);
         let check = "backups check --max-drill-age 8d";
-        first.run(check).with(13);
+        first.run(check).exits(Exit::Difference);
         std::os::unix::fs::symlink(first.at("backups"), second.at("backups")).unwrap();
         let drill = || shell(&second, &format!("ARCHIVES=backups; exec {line}"));
         let killed = second.kill_command(drill(), 2, ("POST", "/v1/batch/objects"), Moment::After);
@@ -426,8 +426,8 @@ fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_
         if !keeps_state {
             std::fs::remove_dir_all(second.state_dir()).unwrap();
         }
-        warnings::assert_only(&[], &start(drill()).wait().with(0).stderr, line);
+        warnings::assert_only(&[], &start(drill()).wait().succeeds().stderr, line);
         assert_eq!(second.store().collections(), [""; 0], "{line}");
-        first.run(check).with(0);
+        first.run(check).succeeds();
     }
 }

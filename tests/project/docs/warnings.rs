@@ -84,7 +84,7 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
         let place = |word: &str| word.replace("s3://my-bucket/weaviate", &destination);
         command.args(words.split_whitespace().map(place));
         command.envs(bucket.environment());
-        let ended = start(command).wait().with(0);
+        let ended = start(command).wait().succeeds();
         assert_only(expected, &(ended.stdout + &ended.stderr), words);
     };
     let runbook = read("docs/howto/runbook.md");

@@ -17,10 +17,10 @@ fn archives_of_every_release_are_verified_and_restored() {
         for archive in entries(&folder) {
             let archive = archive.display();
             count += 1;
-            let verified = world.run(&format!("col verify {archive}")).with(0);
+            let verified = world.run(&format!("col verify {archive}")).succeeds();
             assert!(!verified.stderr.contains("warning"), "{verified:#?}");
             let restore = format!("col restore {archive} --name Copy{count}");
-            world.run(&restore).with(0);
+            world.run(&restore).succeeds();
             world.assert_equal("Article", &format!("Copy{count}"));
         }
     }
@@ -45,10 +45,10 @@ fn released_bases_and_differentials_are_restored_plain_and_encrypted() {
                 "Base"
             };
             let archive = format!("{folder}/{archive} --decrypt-with test.key");
-            world.run(&format!("col verify {archive}")).with(0);
+            world.run(&format!("col verify {archive}")).succeeds();
             world
                 .run(&format!("col restore {archive} --name {name}"))
-                .with(0);
+                .succeeds();
         }
         world.assert_equal("Article", "Copy");
         let has = |number| world.store().object("Base", "", id(number)).is_some();
@@ -61,7 +61,7 @@ fn an_archive_from_a_pipe_is_restored_from_a_pipe() {
     let world = server(&released("server.json"));
     let mut command = world.command("col restore - --name Copy");
     command.stdin(std::fs::File::open(released("74c35ea/archives/pipe.json")).unwrap());
-    support::program::start(command).wait().with(0);
+    support::program::start(command).wait().succeeds();
     world.assert_equal("Article", "Copy");
 }
 
@@ -74,11 +74,11 @@ fn a_released_catalogue_is_read_and_extended() {
     assert_eq!(catalog::cached(&Local::at(&folder)).unwrap().len(), 1);
     world
         .run("col restore latest:Article --from out --name Copy")
-        .with(0);
+        .succeeds();
     world.assert_equal("Article", "Copy");
 
-    world.run("col backup Author -o out").with(0);
-    let lines = world.run("backups ls --from out --json").with(0).json();
+    world.run("col backup Author -o out").succeeds();
+    let lines = world.run("backups ls --from out --json").succeeds().json();
     let listed = |name: &str| lines.iter().find(|line| line["collection"] == name);
     assert_eq!(listed("Author").unwrap()["objects"], 7);
     let article = listed("Article").unwrap();

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::sandbox::Store;
 use serde_json::Value;
-use support::program::{Ended, World};
+use support::program::{Ended, Exit, World};
 use support::sample;
 
 use crate::released::{Collection, entries, id, read, released, server, unpack};
@@ -39,7 +39,7 @@ impl KilledJob {
             return self.world.run(words);
         }
         let writes = self.world.writes();
-        let refused = self.world.run(words).with(8);
+        let refused = self.world.run(words).exits(Exit::Mismatch);
         let said = format!("{}{}", refused.stdout, refused.stderr);
         assert!(said.contains("pass --moved"), "{said}");
         assert_eq!(self.world.writes(), writes);
@@ -76,7 +76,7 @@ impl KilledJob {
             let archives = self.world.archives("out");
             assert_eq!(archives.len(), 1, "{archives:?}");
             let restore = format!("col restore out/{} --name Copy", archives[0]);
-            self.world.run(&restore).with(0);
+            self.world.run(&restore).succeeds();
             self.world.assert_equal(&expected.collections()[0], "Copy");
         }
     }
@@ -139,7 +139,7 @@ fn for_one_job_in(
 
 fn cancel(job: &KilledJob, unidentified: &[&str]) {
     let words = format!("jobs cancel {} --force", job.id);
-    job.run_vouching(&words, unidentified).with(0);
+    job.run_vouching(&words, unidentified).succeeds();
     job.assert_nothing_is_left();
     assert_eq!(job.world.archives("out"), [""; 0]);
     // No collection is lost, also if a clear had deleted it. A source is as it was before the job.
@@ -159,7 +159,7 @@ fn cancel(job: &KilledJob, unidentified: &[&str]) {
 fn jobs_of_74c35ea_are_continued_by_their_id() {
     for_one_job_in(3, "74c35ea", |job| {
         let ended = job.world.run(&format!("jobs resume {} --json", job.id));
-        job.assert_was_continued(&ended.with(0));
+        job.assert_was_continued(&ended.succeeds());
         job.assert_is_finished();
     });
 }
@@ -169,7 +169,7 @@ fn jobs_of_74c35ea_are_continued_by_their_id() {
 fn jobs_of_74c35ea_are_continued_by_their_command() {
     for_each_job("74c35ea", |job| {
         let ended = job.world.run(&format!("{} --resume --json", job.words));
-        job.assert_was_continued(&ended.with(0));
+        job.assert_was_continued(&ended.succeeds());
         job.assert_is_finished();
     });
 }
@@ -184,7 +184,7 @@ fn jobs_of_74c35ea_are_cancelled() {
 fn jobs_of_91d56b5f_are_continued_by_their_id() {
     for_one_job_in(3, "91d56b5f", |job| {
         let ended = job.world.run(&format!("jobs resume {} --json", job.id));
-        job.assert_was_continued(&ended.with(0));
+        job.assert_was_continued(&ended.succeeds());
         job.assert_is_finished();
     });
 }
@@ -194,7 +194,7 @@ fn jobs_of_91d56b5f_are_continued_by_their_id() {
 fn jobs_of_91d56b5f_are_continued_by_their_command() {
     for_each_job("91d56b5f", |job| {
         let ended = job.world.run(&format!("{} --resume --json", job.words));
-        job.assert_was_continued(&ended.with(0));
+        job.assert_was_continued(&ended.succeeds());
         job.assert_is_finished();
     });
 }
@@ -207,7 +207,7 @@ fn jobs_of_91d56b5f_are_cancelled() {
 
 /// Finishes a job of `f60ddd8b`. Nobody has confirmed a replace that was still comparing, so a new job takes its place.
 fn finish(job: &KilledJob, words: &str) {
-    let ended = job.world.run(words).with(0);
+    let ended = job.world.run(words).succeeds();
     if !job.folder.ends_with("replace-comparing") {
         job.assert_was_continued(&ended);
     }
@@ -249,13 +249,13 @@ fn jobs_of_f60ddd8b_are_cancelled_and_their_temporary_changes_undone() {
 fn finish_without_journal(job: &KilledJob, words: &str) {
     if job.folder.ends_with("clear-not-yet") {
         // That release deleted inactive tenants without a flag. Nothing is deleted yet, so today's rule applies.
-        let refused = job.world.run(words).with(7);
+        let refused = job.world.run(words).exits(Exit::TargetRefused);
         assert!(refused.stdout.contains("--with-inactive"), "{refused:#?}");
         let again = format!("{} --with-inactive --restart", job.words);
-        job.world.run(&again).with(0);
+        job.world.run(&again).succeeds();
     } else {
         let ended = job.run_vouching(words, &["restore-merge-tenant", "clear-whole-tenant"]);
-        let summary = ended.with(0).json().pop().unwrap();
+        let summary = ended.succeeds().json().pop().unwrap();
         let is_same_job = summary["jobs"][0]["job"] == job.id.as_str();
         assert_eq!(is_same_job, !job.is_backup(), "{summary}");
     }
@@ -281,11 +281,14 @@ fn jobs_of_791078a_are_finished_by_their_command() {
 fn a_restore_of_two_archives_by_791078a_is_finished_one_archive_at_a_time() {
     let job = KilledJob::of(&released(TWO_JOBS));
     let resume = format!("jobs resume {}", job.id);
-    let refused = job.world.run(&format!("{} --resume", job.words)).with(7);
+    let refused = job
+        .world
+        .run(&format!("{} --resume", job.words))
+        .exits(Exit::TargetRefused);
     assert!(refused.stderr.contains(&resume), "{refused:#?}");
-    job.world.run(&resume).with(0);
+    job.world.run(&resume).succeeds();
     let rest = job.words.replace("in/Article.json.zst", "");
-    job.world.run(&rest).with(0);
+    job.world.run(&rest).succeeds();
     job.assert_is_finished();
 }
 
@@ -317,7 +320,9 @@ fn a_job_of_791078a_does_not_change_a_collection_of_somebody_else() {
         other.create(world);
         other.set_states(world);
         let before = store.dump(other.name());
-        world.run(&format!("jobs resume {}", job.id)).with(8);
+        world
+            .run(&format!("jobs resume {}", job.id))
+            .exits(Exit::Mismatch);
         assert_eq!(store.dump(other.name()), before, "{name}");
     }
 }
@@ -332,9 +337,9 @@ fn only_a_run_that_continues_a_job_of_791078a_sets_its_journal_aside() {
         .join(&job.id)
         .join("state.json");
     let before = read(&state);
-    job.world.run(&job.words).with(8);
+    job.world.run(&job.words).exits(Exit::Mismatch);
     job.world
         .run(&format!("{} --resume --dry-run", job.words))
-        .with(0);
+        .succeeds();
     assert_eq!(read(&state), before);
 }

@@ -77,12 +77,12 @@ fn released_commands_accept_their_flags_and_values() {
 }
 
 fn accepts_flags_of(release: &str) {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let commands = sections(&format!("{release}/commands.txt"));
     let everywhere = &commands[0];
     for command in &commands {
         let words = command.head.trim_start_matches("elysiactl");
-        let help = world.run(&format!("{words} --help")).with(0).stdout;
+        let help = world.run(&format!("{words} --help")).succeeds().stdout;
         for names in command.items.iter().filter_map(|it| it.split(' ').next()) {
             if let Some((long, short)) = names.split_once(',') {
                 let pair = format!("{short}, {long}");
@@ -109,8 +109,8 @@ fn accepts_flags_of(release: &str) {
 #[test]
 fn released_aliases_name_the_same_commands() {
     support::budget::raise_to(30);
-    let world = World::with(0);
-    let help = |words: &str| world.run(&format!("{words} --help")).with(0).stdout;
+    let world = World::with_objects(0);
+    let help = |words: &str| world.run(&format!("{words} --help")).succeeds().stdout;
     for line in list("74c35ea/aliases.txt") {
         let (alias, command) = line.split_once(" = ").unwrap();
         assert_eq!(help(alias), help(command), "{line}");
@@ -149,7 +149,7 @@ fn hooks_get_the_released_variables() {
     let world = world();
     let mut command = world.command("col backup Article -o out");
     command.args(["--on-success", "/bin/sh -c 'export -p > variables'"]);
-    start(command).wait().with(0);
+    start(command).wait().succeeds();
     let text = read(&world.path().join("variables"));
     let names = text.split([' ', '=', '\n']).map(str::to_owned).collect();
     assert_none_is_missing(&list("74c35ea/hook-variables.txt"), &names);
@@ -157,7 +157,7 @@ fn hooks_get_the_released_variables() {
 
 #[test]
 fn released_configuration_keys_are_accepted() {
-    let world = World::with(0);
+    let world = World::with_objects(0);
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
     // The other releases added no key.
@@ -166,7 +166,7 @@ fn released_configuration_keys_are_accepted() {
         .map(|it| read(&released(it).join("config.toml")));
     std::fs::write(folder.join("config.toml"), profiles.collect::<String>()).unwrap();
     // The keys of all profiles are checked, whichever is used.
-    let shown = world.run("config show --profile plain").with(0).stdout;
+    let shown = world.run("config show --profile plain").succeeds().stdout;
     assert!(shown.contains("Customer*"), "{shown}");
 }
 
@@ -218,7 +218,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
     );
     world.sandbox.faults().add(once);
     let words = "col backup Article -o out --batch-size 4 --metrics-file metrics.prom";
-    world.run(words).with(0);
+    world.run(words).succeeds();
     let mut text = read(&world.path().join("metrics.prom"));
     for words in [
         "col backup Article -o nights --differential",
@@ -228,7 +228,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
     ] {
         world
             .run(&format!("{words} --metrics-file metrics.prom"))
-            .with(0);
+            .succeeds();
         text += &read(&world.path().join("metrics.prom"));
     }
     let mut today = BTreeSet::new();
@@ -322,7 +322,7 @@ fn commands_print_the_json_members_and_exit_codes_of_every_release() {
             let (code, words) = head.split_once(' ').unwrap();
             let ended = world.run(&format!("{words} --json"));
             let mut today = BTreeSet::new();
-            for line in ended.with(code.parse().unwrap()).json() {
+            for line in ended.exits_with_code(code.parse().unwrap()).json() {
                 members(&line, line["type"].as_str().unwrap(), &mut today);
             }
             for (release, commands) in alike {

@@ -7,7 +7,7 @@
 //! In `shrunk` of `23556f45`, `a` has lost a document. In `emptied`, the last backup has found no collection.
 
 use elysiactl::sandbox::{Settings, Store};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 use crate::released::jobs::replacements;
 use crate::released::{released, server, unpack};
@@ -33,14 +33,14 @@ fn assert_is_recovered(world: &World) {
     let mut command = empty.command("col restore --all --verify --resume");
     command.args(["--from", &world.at("vault"), "--decrypt-with"]);
     command.arg(released("91d56b5f/differentials/test.key"));
-    start(command).wait().with(0);
+    start(command).wait().succeeds();
     let state = |store: &Store| NAMES.map(|name| (store.dump(name), store.tenants(name)));
     assert_eq!(state(empty.store()), state(world.store()));
 }
 
 fn back_up_and_prune(world: &World) {
-    world.run("col backup -q").with(0);
-    world.run("backups prune --keep-last 1 --force").with(0);
+    world.run("col backup -q").succeeds();
+    world.run("backups prune --keep-last 1 --force").succeeds();
 }
 
 fn assert_restored_tenant_keeps_its_holder(release: &str) {
@@ -48,7 +48,7 @@ fn assert_restored_tenant_keeps_its_holder(release: &str) {
     assert_is_recovered(&world);
     back_up_and_prune(&world);
     assert_is_recovered(&world);
-    world.run("status").with(0);
+    world.run("status").succeeds();
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_tenant_that_was_brought_back_keeps_its_holder_without_recorded_restore_poin
 #[test]
 fn the_mark_of_a_release_keeps_the_only_copy_of_a_restored_tenant() {
     let world = recorded("5044785b", "marked");
-    world.run("backups prune --keep-last 1 --force").with(0);
+    world.run("backups prune --keep-last 1 --force").succeeds();
     back_up_and_prune(&world);
     assert_is_recovered(&world);
 }
@@ -102,10 +102,10 @@ fn a_tenant_that_a_release_awaits_is_kept_and_reported_until_it_is_restored() {
     for release in RELEASES {
         let world = recorded(release, "awaited");
         back_up_and_prune(&world);
-        for words in printed_restores(&world.run("status --json").with(13)) {
+        for words in printed_restores(&world.run("status --json").exits(Exit::Difference)) {
             let mut command = world.command("col restore --force");
             command.args(words);
-            start(command).wait().with(0);
+            start(command).wait().succeeds();
         }
         let saved = server(&released("1d5e8d88/points/restored/server.json"));
         for name in NAMES {
@@ -131,7 +131,7 @@ fn the_copy_of_a_tenant_that_a_release_has_seen_shrink_is_kept() {
     std::fs::remove_dir_all(world.at("config")).unwrap();
     let pruned = world
         .run("backups prune --from vault --keep-last 1 --force")
-        .with(0);
+        .succeeds();
     let deleted = pruned.stdout.lines().filter(|it| it.starts_with("Doc_"));
     assert_eq!(Vec::from_iter(deleted), [before[0].as_str()]);
     assert_is_recovered(&world);
@@ -140,7 +140,7 @@ fn the_copy_of_a_tenant_that_a_release_has_seen_shrink_is_kept() {
 #[test]
 fn a_backup_of_a_release_that_has_met_an_empty_server_hides_no_archive() {
     let world = recorded("23556f45", "emptied");
-    world.run("col restore --all --verify --resume").with(0);
+    world.run("col restore --all --verify --resume").succeeds();
     let saved = server(&released("1d5e8d88/points/restored/server.json"));
     for name in NAMES {
         assert_eq!(world.store().dump(name), saved.store().dump(name));

@@ -1,6 +1,6 @@
 //! A restore of everything by `9f697fac` that has left the inactive tenant of `Note` in an older archive, and printed a merge.
 
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 use crate::released::jobs::replacements;
 use crate::released::{Collection, released, server, unpack};
@@ -37,27 +37,27 @@ fn assert_has_all_notes(world: &World) {
 #[test]
 fn a_repeated_recovery_prints_one_command_for_the_tenants_that_a_release_has_left() {
     let world = recorded();
-    let repeated = world.run(RUNBOOK).with(3);
-    follow_restore(&world, &repeated.stderr).with(0);
+    let repeated = world.run(RUNBOOK).exits(Exit::Incomplete);
+    follow_restore(&world, &repeated.stderr).succeeds();
     assert_has_all_notes(&world);
-    world.run(RUNBOOK).with(0);
-    world.run("status --max-age 100y").with(0);
+    world.run(RUNBOOK).succeeds();
+    world.run("status --max-age 100y").succeeds();
 }
 
 #[test]
 fn backups_and_prunes_keep_the_tenants_that_a_release_has_left() {
     let world = recorded();
     for _ in 0..2 {
-        world.run("col backup -q").with(0);
+        world.run("col backup -q").succeeds();
     }
-    world.run("backups prune --keep-last 1 --force").with(0);
-    let status = world.run("status --json").with(13).json();
+    world.run("backups prune --keep-last 1 --force").succeeds();
+    let status = world.run("status --json").exits(Exit::Difference).json();
     let mut problems = status.iter().filter(|it| it["is_problem"] == true);
     let left = problems.find(|problem| {
         problem["message"]
             .to_string()
             .contains("in other archives: cold")
     });
-    follow_restore(&world, left.unwrap()["remedy"].as_str().unwrap()).with(0);
+    follow_restore(&world, left.unwrap()["remedy"].as_str().unwrap()).succeeds();
     assert_has_all_notes(&world);
 }

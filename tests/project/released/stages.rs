@@ -11,6 +11,7 @@ use std::panic::catch_unwind;
 use std::path::Path;
 
 use elysiactl::sandbox::Activity;
+use support::program::Exit;
 use support::{assert_findable, budget, sample};
 
 use crate::released::jobs::KilledJob;
@@ -51,7 +52,7 @@ fn is_unidentified(folder: &Path) -> bool {
 }
 
 fn finish(job: &KilledJob, words: &str) {
-    let ended = job.world.run(words).with(0);
+    let ended = job.world.run(words).succeeds();
     // As in the release, a new job replaces such a merge, and a sync whose standby exists.
     if !is_unidentified(&job.folder) && !job.folder.ends_with("standby.sync") {
         job.assert_was_continued(&ended);
@@ -68,7 +69,7 @@ fn resume_by_id(job: &KilledJob) {
         return finish(job, &words);
     }
     let writes = job.world.writes();
-    let refused = job.world.run(&words).with(8);
+    let refused = job.world.run(&words).exits(Exit::Mismatch);
     assert!(refused.stderr.contains("pass --moved"), "{refused:#?}");
     assert_eq!(job.world.writes(), writes);
     finish(job, &format!("{words} --moved"));
@@ -161,7 +162,7 @@ fn every_job_is_cancelled_in_each_stage_without_a_loss() {
         }
         job.world
             .run(&format!("jobs cancel {} --force", job.id))
-            .with(0);
+            .succeeds();
         job.assert_nothing_is_left();
         assert_eq!((contents(), store.aliases()), before);
         if job.words.starts_with("col copy") {

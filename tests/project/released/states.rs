@@ -73,7 +73,7 @@ impl Recorded {
             run["options"] = hash(&backup);
         }
         std::fs::write(folder.join("run.json"), run.to_string()).unwrap();
-        let ended = self.run(&format!("{} --resume", self.words)).with(0);
+        let ended = self.run(&format!("{} --resume", self.words)).succeeds();
         assert_eq!(file("run.json")["exit_code"], 0, "{ended:#?}");
         assert_eq!(runs().iter().filter(|it| it.is_dir()).count(), 1);
     }
@@ -82,7 +82,7 @@ impl Recorded {
         self.run(&format!(
             "col restore latest:{name} --from out --name {name}Copy"
         ))
-        .with(0);
+        .succeeds();
         self.world.assert_equal(name, &format!("{name}Copy"));
     }
 }
@@ -108,7 +108,7 @@ fn a_job_continues_from_its_checkpoint() {
     let recorded = Recorded::named("checkpoint");
     let ended = recorded.run(&format!("{} --resume --json", recorded.words));
     assert_eq!(
-        ended.with(0).json().pop().unwrap()["jobs"][0]["resumed"],
+        ended.succeeds().json().pop().unwrap()["jobs"][0]["resumed"],
         true
     );
     recorded.world.assert_equal("Article", "Copy");
@@ -120,7 +120,7 @@ fn a_restore_of_many_collections_continues_from_its_packs() {
     let recorded = Recorded::of_release("5044785b", "packs");
     let ended = recorded.run(&format!("{} --resume --json", recorded.words));
     assert_eq!(
-        ended.with(0).json().pop().unwrap()["jobs"][0]["resumed"],
+        ended.succeeds().json().pop().unwrap()["jobs"][0]["resumed"],
         true
     );
     for number in 1..=32 {
@@ -135,10 +135,10 @@ fn a_partitioned_job_is_finished_by_its_missing_share() {
     let words = recorded.words.replace("0/2", "1/2");
     recorded
         .run(&format!("{words} --resume-within 36500d"))
-        .with(0);
+        .succeeds();
     recorded
         .run("jobs finish --run-id night --checkpoint shared")
-        .with(0);
+        .succeeds();
     recorded.assert_is_archived("Article");
 }
 
@@ -146,7 +146,7 @@ fn a_partitioned_job_is_finished_by_its_missing_share() {
 fn a_standby_gets_only_what_has_changed() {
     let recorded = Recorded::named("standby");
     recorded.world.store().put("Article", "", id(1), None);
-    let ended = recorded.run(&recorded.words).with(0);
+    let ended = recorded.run(&recorded.words).succeeds();
     assert!(
         ended.stderr.contains("0 objects copied, 1 deleted"),
         "{ended:#?}"

@@ -431,7 +431,7 @@ pub fn run(seed: u64) -> Result<(), String> {
     scene.create(LIVE, tenants, before);
     scene.create("Source", tenants, archived);
     store.add_alias(ALIAS, LIVE);
-    let archive = operator.run("col backup Source -o b").with(0).path();
+    let archive = operator.run("col backup Source -o b").succeeds().path();
 
     let restore = format!(
         "col restore {} --force --batch-size 12 --name",

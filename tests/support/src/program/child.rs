@@ -11,6 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::Exit;
+
 /// Any wait longer than this means that the child is stuck.
 pub(super) const STUCK: Duration = Duration::from_secs(600);
 
@@ -25,10 +27,27 @@ pub struct Ended {
 }
 
 impl Ended {
+    /// Requires exit code 0.
+    #[track_caller]
+    pub fn succeeds(self) -> Ended {
+        self.exits(Exit::Done)
+    }
+
     /// Requires this exit code.
     #[track_caller]
-    pub fn with(self, code: i32) -> Ended {
-        assert_eq!(self.code, Some(code), "{self:#?}");
+    pub fn exits(self, exit: Exit) -> Ended {
+        self.exits_with_code(exit.code())
+    }
+
+    /// Requires the exit code with this number, for a test that computes the code or pins its number.
+    #[track_caller]
+    pub fn exits_with_code(self, code: i32) -> Ended {
+        assert!(
+            self.code == Some(code),
+            "expected {}, found {}: {self:#?}",
+            Exit::describe(code),
+            self.code.map_or("no exit code".to_owned(), Exit::describe)
+        );
         self
     }
 
@@ -245,7 +264,7 @@ pub fn has_passed_alone(test: &str) -> bool {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([test, "--include-ignored"]).env(ALONE, "1");
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let ended = start(command).wait().with(0);
+    let ended = start(command).wait().succeeds();
     assert!(ended.stdout.contains(" 1 passed"), "{ended:#?}");
     true
 }

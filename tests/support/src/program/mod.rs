@@ -5,6 +5,7 @@
 //! its handle is dropped; a test fails if it waits for longer than ten minutes.
 
 mod child;
+mod exit;
 mod pty;
 pub mod schema;
 mod triggers;
@@ -22,6 +23,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 pub use child::{Ended, Running, has_passed_alone, start};
+pub use exit::Exit;
 pub use pty::Pty;
 
 use child::{STUCK, executable};
@@ -66,7 +68,7 @@ impl World {
     }
 
     /// A server with `objects` objects in the collection `Article`.
-    pub fn with(objects: usize) -> World {
+    pub fn with_objects(objects: usize) -> World {
         let world = World::new(Settings::default());
         world.store().fill("Article", objects, 4, 1);
         world

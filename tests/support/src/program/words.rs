@@ -1,6 +1,6 @@
 //! Compares output after replacing the parts that differ from run to run.
 
-use super::{Ended, World};
+use super::{Ended, Exit, World};
 
 /// Replaces the address by URL, the state folder by STATE, the folder by DIR, and job ids by JOB. Removes the time in
 /// front of an error.
@@ -24,9 +24,9 @@ pub fn named(world: &World, text: &str) -> String {
 /// Requires that the command fails with this exit code and error text, prints nothing, and changes nothing on the
 /// server.
 #[track_caller]
-pub fn fails(world: &World, words: &str, code: i32, expected: &str) -> Ended {
+pub fn fails(world: &World, words: &str, code: Exit, expected: &str) -> Ended {
     let before = world.writes();
-    let ended = world.run(words).with(code);
+    let ended = world.run(words).exits(code);
     assert_eq!(named(world, &ended.stderr), expected, "`{words}`");
     assert_eq!(ended.stdout, "", "`{words}`");
     assert_eq!(world.writes(), before, "`{words}` changed something");
@@ -35,8 +35,8 @@ pub fn fails(world: &World, words: &str, code: i32, expected: &str) -> Ended {
 
 /// Like `fails`, but compares only the end of the error text.
 #[track_caller]
-pub fn fails_at_last(world: &World, words: &str, code: i32, expected: &str) -> Ended {
-    let ended = world.run(words).with(code);
+pub fn fails_at_last(world: &World, words: &str, code: Exit, expected: &str) -> Ended {
+    let ended = world.run(words).exits(code);
     let text = named(world, &ended.stderr);
     let error = text.find("error: ").map_or("", |at| &text[at..]);
     assert_eq!(error, expected, "`{words}`: {text}");
