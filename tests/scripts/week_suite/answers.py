@@ -73,7 +73,11 @@ class Trial:
             self.application.must("DELETE", f"schema/{name}{SUFFIX}")
 
     def change(self, suffix=SUFFIX, added=()):
-        """Deletes some objects, and gives others new values and references."""
+        """Deletes some objects, and gives others new values and references.
+
+        This edition turns no absent value into an empty one. After that change by any client, `IsNull` misses an object
+        whose vector has stayed the same.
+        """
         for name in KINDS:
             collections.delete(self.application, name, range(TARGETS, TARGETS + 5), suffix)
             collections.write(self.application, name, [*range(OBJECTS - 6, OBJECTS), *added], 2, suffix)
@@ -132,7 +136,7 @@ def syncs(trial):
     for name in KINDS:
         # After an overwrite, the source's own answers about empty lists would depend on its former values.
         collections.delete(trial.application, name, range(TARGETS + 5, OBJECTS))
-        collections.write(trial.application, name, range(TARGETS, OBJECTS), edition=1)
+        collections.write(trial.application, name, range(TARGETS, OBJECTS))
     trial.ask_sources()
     trial.run_killed("killed sync", sync)
 
