@@ -35,7 +35,8 @@ def value_filters(name, settings):
             continue
         value_of, empty = SCALARS[kind]
         yield where([field], "Equal", OPERANDS[kind], value_of(2))
-        if kind == "text":
+        # With only a keyword index, `Like` finds the values that any client has overwritten, once the server has flushed.
+        if kind == "text" and field != "unfilterable":
             yield where([field], "Like", "Text", "*amp*")
         elif kind in ("int", "number", "date"):
             yield where([field], "LessThanEqual", OPERANDS[kind], value_of(3))
