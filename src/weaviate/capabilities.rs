@@ -99,6 +99,8 @@ pub(crate) enum Capability {
     QuantizerRecovery,
     /// The geo index keeps its coordinates in memory, and does not drop them every three seconds.
     GeoCache,
+    /// All replicas give an object the same update time when references are appended to it.
+    SharedAppendTime,
 }
 
 impl Capability {
@@ -117,6 +119,7 @@ impl Capability {
             Self::UniqueReferences | Self::ShortWriteRetries | Self::TimeToLivePermission => 36,
             Self::StopwordPresets | Self::TextAnalyzer | Self::MajorityCount => 37,
             Self::QuantizerRecovery | Self::ReservedSuffixes | Self::DerivedRepairFlag => 38,
+            Self::SharedAppendTime => 38,
             Self::FourBitRotationalQuantization => 39,
             Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches | Self::GeoCache => 40,
         };
@@ -130,6 +133,7 @@ impl Capability {
             Self::TokenizerDictionary => &[((1, 34), 1)],
             Self::QuantizerRecovery => &[((1, 35), 19), ((1, 36), 13), ((1, 37), 2)],
             Self::ReservedSuffixes => &[((1, 35), 20), ((1, 36), 15), ((1, 37), 5)],
+            Self::SharedAppendTime => &[((1, 36), 18), ((1, 37), 8)],
             Self::GeoCache => &[((1, 38), 10)],
             Self::WholeRepairs => &[((1, 37), 14), ((1, 38), 7), ((1, 39), 0)],
             // 1.39.0 was released before this patch.

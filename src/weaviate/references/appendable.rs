@@ -1,13 +1,15 @@
 //! The one rule for which references may be appended, for every kind of job.
 //!
 //! An append is the fastest way to write short lists, and keeps a reference that an application has added meanwhile.
-//! But the server does less for it than for a write that replaces the list. This module decides from the schema and
-//! the object alone. Whether a job may append at all, for example if its source repeats ids, is left to the caller.
+//! But the server does less for it than for a write that replaces the list. This module decides from the server's
+//! version, the schema and the object. Whether a job may append at all, for example if its source repeats ids, is left
+//! to the caller.
 
 use std::collections::HashSet;
 
 use crate::error::Result;
 use crate::model::Definition;
+use crate::weaviate::capabilities::{Capability, Release};
 use crate::weaviate::references::links::{ObjectReferences, ReferenceList};
 
 /// The maximum number of references that are appended to one object. The server rewrites the whole object for each of
@@ -20,19 +22,24 @@ pub(super) struct AppendRule {
     /// True if the collection indexes null states or times. The server updates neither index when it appends (1.39).
     /// Filters then find the list null, and a time to live counts from an outdated time.
     pub outdates_indexes: bool,
+    /// True if each replica gives an appended object another time. The server then repairs the replicas that seem
+    /// outdated, and does not index the references that it copies (1.30).
+    splits_replicas: bool,
     /// The properties in which the server drops a target that is appended twice.
     without_duplicates: HashSet<String>,
 }
 
 impl AppendRule {
-    pub fn of(definition: &Definition) -> Result<Self> {
+    pub fn of(definition: &Definition, server: Release) -> Result<Self> {
         let value = definition.value()?;
         let indexes = &value["invertedIndexConfig"];
         let properties = value["properties"].as_array().into_iter().flatten();
         let without_duplicates = properties
             .filter(|property| property["disableDuplicatedReferences"] == true)
             .filter_map(|property| property["name"].as_str().map(str::to_owned));
+        let has_replicas = value["replicationConfig"]["factor"].as_u64() > Some(1);
         Ok(AppendRule {
+            splits_replicas: has_replicas && !Capability::SharedAppendTime.is_in(server),
             outdates_indexes: indexes["indexNullState"] == true
                 || indexes["indexTimestamps"] == true,
             without_duplicates: without_duplicates.collect(),
@@ -42,6 +49,7 @@ impl AppendRule {
     /// True if these references may be appended to an object that has none. Otherwise its lists must be replaced.
     pub fn allows(&self, links: &ObjectReferences) -> bool {
         !self.outdates_indexes
+            && !self.splits_replicas
             && links.count() <= MAX_APPENDED_PER_OBJECT
             && links.lists.iter().all(|list| self.stores_whole(list))
     }
@@ -70,7 +78,12 @@ mod tests {
             {"name": "once", "dataType": ["B"], "disableDuplicatedReferences": true}]);
         let schema =
             json!({"class": "A", "invertedIndexConfig": indexes, "properties": properties});
-        AppendRule::of(&Definition::parse(schema.to_string()).unwrap()).unwrap()
+        rule_on("1.39.0", &schema)
+    }
+
+    fn rule_on(version: &str, schema: &Value) -> AppendRule {
+        let definition = Definition::parse(schema.to_string()).unwrap();
+        AppendRule::of(&definition, version.into()).unwrap()
     }
 
     fn object(lists: &[(&str, Vec<usize>)]) -> ObjectReferences {
@@ -115,6 +128,21 @@ mod tests {
         ] {
             let allows = rule(indexes.clone()).allows(&object(&[("by", vec![1])]));
             assert_eq!(allows, expected, "{indexes}");
+        }
+    }
+
+    #[test]
+    fn nothing_is_appended_to_replicas_that_each_take_their_own_time() {
+        for (version, factor, expected) in [
+            ("1.30.23", 1, true),
+            ("1.30.23", 3, false),
+            ("1.37.7", 3, false),
+            ("1.37.8", 3, true),
+            ("1.38.0", 3, true),
+        ] {
+            let schema = json!({"class": "A", "replicationConfig": {"factor": factor}});
+            let allows = rule_on(version, &schema).allows(&object(&[("by", vec![1])]));
+            assert_eq!(allows, expected, "{version}, {factor}");
         }
     }
 }

@@ -101,10 +101,10 @@ impl ReferenceSink {
         identity: Arc<dyn Recognise>,
     ) -> Result<Self> {
         Ok(ReferenceSink {
+            append_rule: AppendRule::of(definition, client.version())?,
             client,
             name: definition.name()?,
             properties: ReferenceProperties::of(definition)?,
-            append_rule: AppendRule::of(definition)?,
             has_vectorizer: !definition.vectorizers()?.is_empty(),
             centroids: definition.centroids()?,
             renames,
