@@ -59,15 +59,27 @@ fn a_list_in_lower_case_that_gives_no_name_goes_to_the_schema_too() {
     let hyphenated = world(&json!({"saved-points": points()}));
     hyphenated.run(RESTORE).succeeds();
     assert_only_collection(&hyphenated, "Herb");
+}
 
-    let without_ids = Vec::from_iter((0..COUNT).map(|it| json!({"shelf": it})));
+#[test]
+fn a_list_without_ids_under_a_name_of_its_own_is_not_taken_for_the_objects() {
     let restore = "col restore herbs.json --schema herb.json --flat --derive-ids";
-    world(&json!({"errors": without_ids}))
-        .run(restore)
-        .exits(Exit::Incompatible);
-    let world = world(&json!({"herbs": without_ids}));
-    world.run(restore).succeeds();
-    assert_only_collection(&world, "Herb");
+    let others = json!([{"shelf": 1}]);
+    for file in [
+        json!({"error": others}),
+        json!({"points": [], "warnings": others}),
+    ] {
+        world(&file).run(restore).exits(Exit::Incompatible);
+    }
+}
+
+#[test]
+fn a_cell_with_nan_is_no_broken_line_of_a_table() {
+    let world = world(&json!({}));
+    let columns = r#"{"id":{"0":"00000000-0000-4000-8000-000000000001"},"shelf":{"0":NaN}}"#;
+    std::fs::write(world.at("herbs.json"), columns).unwrap();
+    let ended = world.run("col restore herbs.json --schema herb.json");
+    ended.exits(Exit::Incompatible).assert_says("NaN");
 }
 
 #[test]

@@ -2,8 +2,6 @@
 
 use std::ops::Range;
 
-use serde::de::IgnoredAny;
-
 use super::convert::Row;
 use super::json_text::JsonScanner;
 use super::text::{ListShape, each_member, next_object};
@@ -82,7 +80,9 @@ pub(super) fn check_cells_are_json(text: &mut JsonScanner) -> Result<()> {
         text.token(opening)?;
         let mut cell = Row::default();
         while next_object(text, shape, cell.number, &mut cell)? {
-            text.parse_last::<IgnoredAny>(&cell.text)?;
+            if let Some(error) = cell.find_syntax_error() {
+                return Err(error);
+            }
         }
         Ok(())
     })

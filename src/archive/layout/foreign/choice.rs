@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::outline::{DocumentStructure, ObjectList};
 use super::source::{ForeignSource, SourceKind};
-use super::text::{ListShape, OBJECT_LIST_NAMES};
+use super::text::OBJECT_LIST_NAMES;
 use super::{Reading, file_names};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::format::values::json::{list_first_names_for_message, short_excerpt};
@@ -235,20 +235,9 @@ fn named_collections(outline: &DocumentStructure) -> BTreeSet<CollectionName> {
 
 /// The index of the file's *plain list*, such as `points`: its only list of objects, if the name of that list begins in lower
 /// case, and neither the file nor its objects name a collection. Such a name is a word of the program that wrote the file.
-fn find_plain_list(outline: &DocumentStructure, reading: &Reading) -> Option<usize> {
-    let all = || outline.lists.iter().enumerate();
-    let mut found = Vec::from_iter(all().filter(|(_, list)| list.findings.recognised > 0));
-    if found.is_empty() && reading.derive_ids {
-        // Only its place tells a list of objects without ids from other data.
-        found.extend(all().filter(|(_, list)| list.findings.objects > 0));
-        found.retain(|(_, list)| list.path != ["errors"]);
-        if found
-            .iter()
-            .any(|(_, list)| list.place.shape != ListShape::Array)
-        {
-            return None;
-        }
-    }
+fn find_plain_list(outline: &DocumentStructure) -> Option<usize> {
+    let all = outline.lists.iter().enumerate();
+    let found = Vec::from_iter(all.filter(|(_, list)| list.findings.recognised > 0));
     let [(index, list)] = found[..] else {
         return None;
     };
@@ -275,13 +264,13 @@ fn collection_named_by_list(list: &ObjectList) -> Option<CollectionName> {
 }
 
 /// Returns true if the collection `own` has its name from the file's [plain list](find_plain_list). If that list gives no
-/// name, for example because its objects have no ids, makes it the list of the only collection in the user's schema.
+/// name, because no collection can have it, makes it the list of the only collection in the user's schema.
 pub(super) fn assign_plain_list(
     outline: &mut DocumentStructure,
     reading: &Reading,
     own: &CollectionName,
 ) -> bool {
-    let Some(index) = find_plain_list(outline, reading) else {
+    let Some(index) = find_plain_list(outline) else {
         return false;
     };
     if named_collections(outline).contains(own) {
