@@ -97,16 +97,17 @@ async fn find_other_cause(
     marks: &IdentityMarks,
 ) -> Option<Cause> {
     let identity = &job.spec.identity;
-    // A sync, a catch-up and a job that has written everything have further ways to continue.
-    if ExactKind::of(identity) == ExactKind::Sync || CATCH_UP.is_in(job) || marks.left.is_some() {
+    // A merge, a sync, a catch-up and a job that has written everything have further ways to continue.
+    if identity.merge
+        || ExactKind::of(identity) == ExactKind::Sync
+        || CATCH_UP.is_in(job)
+        || marks.left.is_some()
+    {
         return None;
     }
     match identify_without_retries(client, name, marks).await.ok()? {
         IsSameCollection::No(why) => Some(Cause::Changed(why)),
-        // A merge may have rewritten these objects itself.
-        IsSameCollection::Unknown(IdentityDoubt::NotFound(..)) if !identity.merge => {
-            Some(Cause::Unrecognised)
-        }
+        IsSameCollection::Unknown(IdentityDoubt::NotFound(..)) => Some(Cause::Unrecognised),
         _ => None,
     }
 }
