@@ -370,8 +370,7 @@ impl<'a> IndexCheck<'a> {
             let before = (found.misses.len(), found.absent.len(), found.around.len());
             let split = self.split_tenant_count();
             self.collect_search_misses(&some, false, &mut found).await?;
-            // If a graph has just turned out to be split, the objects that were checked in it before must be checked
-            // again.
+            // Only in a graph that is known to be split is every object searched for by its own vector.
             if self.split_tenant_count() > split {
                 found.misses.truncate(before.0);
                 found.absent.truncate(before.1);
