@@ -10,6 +10,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio_util::task::task_tracker::{TaskTracker, TaskTrackerToken};
 use uuid::Uuid;
 
 use crate::sync::Mutex;
@@ -174,8 +175,8 @@ struct ConfiguredFaults {
 pub struct Faults {
     state: Arc<Mutex<ConfiguredFaults>>,
     released: Arc<Notify>,
-    /// Each slow append holds a clone of the inner value until it is finished.
-    slow_appends: Arc<Arc<()>>,
+    /// Each slow append holds a token until it is finished.
+    slow_appends: TaskTracker,
 }
 
 impl Faults {
@@ -253,12 +254,12 @@ impl Faults {
     /// True while an append that was slowed down still stores references.
     #[doc(hidden)]
     pub fn is_appending(&self) -> bool {
-        Arc::strong_count(&*self.slow_appends) > 1
+        !self.slow_appends.is_empty()
     }
 
     /// The pace of an append whose connection is cut, and a value to hold while it runs. `None` if it is not slowed down.
-    pub(in crate::sandbox) fn begin_slow_append(&self) -> Option<(Duration, Arc<()>)> {
-        Some((self.state().append_pace?, Arc::clone(&*self.slow_appends)))
+    pub(in crate::sandbox) fn begin_slow_append(&self) -> Option<(Duration, TaskTrackerToken)> {
+        Some((self.state().append_pace?, self.slow_appends.token()))
     }
 
     /// Makes every batch report this object as FAILED.
