@@ -289,7 +289,7 @@ async fn handle(
     let reply = if !plan.takes_effect {
         Reply::empty(503)
     } else if plan.delivery == Delivery::Cut
-        && let Some(reply) = slow_append::begin(&shared, &request).await
+        && let Some(reply) = shared.begin_slow_append(&request).await
     {
         reply
     } else {
@@ -403,7 +403,16 @@ impl Shared {
         self.ports.iter().for_each(|state| state.cut_all());
     }
 
-    pub(super) async fn effect(&self, request: &Request, exchange: &Exchange) -> Reply {
+    async fn begin_slow_append(self: &Arc<Self>, request: &Request) -> Option<Reply> {
+        let shared = self.clone();
+        let serve = move |step: Request| {
+            let shared = shared.clone();
+            async move { shared.effect(&step, &Exchange::default()).await }
+        };
+        slow_append::begin(request, &self.service.faults, serve).await
+    }
+
+    async fn effect(&self, request: &Request, exchange: &Exchange) -> Reply {
         if !is_write(&request.method, &request.path) {
             return self.service.respond(request, exchange);
         }

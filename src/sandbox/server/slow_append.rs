@@ -3,36 +3,37 @@
 //! The real server stores one reference after another, and does not notice that the client has gone. A later request
 //! can therefore overtake the append.
 
-use std::sync::Arc;
-
 use serde_json::{Value, json};
 
-use crate::sandbox::server::call::Exchange;
-use crate::sandbox::server::listener::Shared;
+use crate::sandbox::server::faults::Faults;
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::routes::Request;
 
 /// Serves a request whose connection is going to be cut, if it appends references and a test has slowed such appends
-/// down. Stores the first reference now, and the others in the background. `None` for any other request.
-pub(super) async fn begin(shared: &Arc<Shared>, request: &Request) -> Option<Reply> {
+/// down. Stores the first reference now, and the others in the background, each by a call of `serve`. `None` for any
+/// other request.
+pub(super) async fn begin<F: Future<Output = Reply> + Send>(
+    request: &Request,
+    faults: &Faults,
+    serve: impl Fn(Request) -> F + Send + 'static,
+) -> Option<Reply> {
     if request.method != "POST" || request.path != "/v1/batch/references" {
         return None;
     }
+    let (pace, running) = faults.begin_slow_append()?;
     let references: Vec<Value> = serde_json::from_slice(&request.body).ok()?;
-    let mut steps = Vec::from_iter(references.iter().map(|reference| Request {
+    let alone = |reference: &Value| Request {
         body: json!([reference]).to_string().into(),
         ..request.clone()
-    }))
-    .into_iter();
-    let first = steps.next()?;
-    let (pace, running) = shared.service.faults.begin_slow_append()?;
+    };
+    let (first, others) = references.split_first()?;
+    let others = Vec::from_iter(others.iter().map(alone));
 
-    let reply = shared.effect(&first, &Exchange::default()).await;
-    let shared = shared.clone();
+    let reply = serve(alone(first)).await;
     tokio::spawn(async move {
-        for step in steps {
+        for step in others {
             tokio::time::sleep(pace).await;
-            shared.effect(&step, &Exchange::default()).await;
+            serve(step).await;
         }
         drop(running);
     });

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::job::{Conflicts, LaneId, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Reject, Suspicion};
+use crate::weaviate::references::append_wait::AppendWait;
 use crate::weaviate::references::links::ObjectReferences;
-use crate::weaviate::references::lost_append::AppendWait;
 use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 
 /// The maximum number of attempts to write the references of an object that differ when they are read back.
