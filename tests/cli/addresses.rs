@@ -3,6 +3,7 @@
 //! A sandbox has a random port, so the program may not guess its gRPC address.
 
 use std::process::Command;
+use std::time::Duration;
 
 use elysiactl::sandbox::{Activity, Settings, sample_definition, sample_id};
 use serde_json::{Value, json};
@@ -189,6 +190,8 @@ fn a_copy_with_a_guessed_target_names_a_command_that_takes_the_address() {
 fn two_servers_with_an_empty_collection() -> (World, World) {
     let first = World::with_objects(20);
     let second = World::with_objects(20);
+    // Objects with the same ids and the same times would confirm the wrong server.
+    second.store().advance_clock(Duration::from_secs(1));
     second.store().fill("Article", 20, 0, 1);
     for world in [&first, &second] {
         world.store().create(&sample_definition("Cache")).unwrap();
