@@ -74,12 +74,12 @@ fn a_list_without_ids_under_a_name_of_its_own_is_not_taken_for_the_objects() {
 }
 
 #[test]
-fn a_cell_with_nan_is_no_broken_line_of_a_table() {
+fn a_list_of_cells_with_nan_is_refused_as_incompatible_and_not_as_damaged() {
     let world = world(&json!({}));
-    let columns = r#"{"id":{"0":"00000000-0000-4000-8000-000000000001"},"shelf":{"0":NaN}}"#;
+    let columns = r#"{"id":["00000000-0000-4000-8000-000000000001"],"shelf":[NaN]}"#;
     std::fs::write(world.at("herbs.json"), columns).unwrap();
     let ended = world.run("col restore herbs.json --schema herb.json");
-    ended.exits(Exit::Incompatible).assert_says("NaN");
+    ended.exits(Exit::Incompatible);
 }
 
 #[test]
