@@ -33,7 +33,7 @@ fn archives_of(world: &World, name: &str) -> usize {
     archives.iter().filter(|it| it.starts_with(name)).count()
 }
 
-/// Runs the backup with these further `flags` for a night of so many `reads`, and lets a day pass. Returns the collections
+/// Runs the backup with these further `flags` for a night of this many `reads`, and lets a day pass. Returns the collections
 /// that have got an archive.
 fn night(world: &World, flags: &str, reads: u64) -> Vec<&'static str> {
     let before = NAMES.map(|name| archives_of(world, name));

@@ -1,4 +1,4 @@
-"""The parts that interrupt a write of references. The server goes on with an append whose connection has closed."""
+"""The parts that interrupt a write of references. The server continues an append whose connection has closed."""
 
 import itertools
 import re
