@@ -341,6 +341,23 @@ JOBS_BY_COMMIT["3e9ad42e"] = {
     "standby-undoing": Job(f"{COPY} --sync {SMALL}", BATCH, 1, again=(BATCH, "PATCH /v1/objects"), pause=190),
 }
 
+
+def outdate_memos(world):
+    """Makes a standby of `Memo`, which indexes null states, and then lets each old memo also refer to a new one."""
+    properties = [{"name": "title", "dataType": ["text"]}, {"name": "next", "dataType": ["Memo"]}]
+    settings = {"vectorizer": "none", "vectorIndexType": "flat", "invertedIndexConfig": {"indexNullState": True}}
+    world.call("POST", "/v1/schema", {"class": "Memo", "properties": properties} | settings)
+    world.write("Memo", "", [1])
+    world.write("Memo", "", range(2, 10), next=beacons("Memo", 1))
+    world.output("col copy Memo Copy --sync")
+    remove(world.root / "state/elysiactl/jobs")
+    world.write("Memo", "", [91])
+    world.write("Memo", "", range(2, 10), next=beacons("Memo", 1) + beacons("Memo", 91))
+
+
+# This sync has overwritten its objects, and postponed their lists until the new target is copied.
+JOBS_BY_COMMIT["17170989"] = {"standby-postponing": Job(f"col copy Memo Copy --sync {SMALL}", BATCH, 3, spoil=outdate_memos)}
+
 # From 91d56b5f on. These are stopped by a signal, or run to their end if they name no request.
 STATES = {
     "backup-run": Job(f"col backup Article Author -o out --cluster-label example {SMALL}", PAGE, 2),
@@ -371,6 +388,21 @@ STATES_SINCE_1D5E8D88 = {
     "packs": Job(f"col restore --all --from in --checkpoint shared {SMALL}", BATCH, 16, prepare=lose_many_collections),
 }
 STATES_BY_COMMIT = {"91d56b5f": STATES, "5044785b": STATES_SINCE_1D5E8D88}
+BACKUP_OF_ALL = f"col backup --all -o out --cluster-label example {SMALL}"
+AUTHOR_PAGE = r"GET /v1/objects\?class=Author.*limit=4"
+
+
+def stop_at_author(world):
+    """Adds a third collection, and kills a backup of all at the second, with which the next run then begins."""
+    article = json.loads(Path(__file__).with_name("server.json").read_text())[0]
+    world.create(article | {"definition": article["definition"] | {"class": "Book"}})
+    world.job = Job(BACKUP_OF_ALL, AUTHOR_PAGE, 1)
+    world.run(BACKUP_OF_ALL)
+    world.seen = 0
+    time.sleep(1)
+
+
+STATES_BY_COMMIT["17170989"] = {"turned-run": Job(f"{BACKUP_OF_ALL} --restart", AUTHOR_PAGE, 2, prepare=stop_at_author)}
 # A checkpoint stores the length of each text, so paths and their placeholder have this fixed length.
 ROOT_LENGTH = 120
 

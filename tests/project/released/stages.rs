@@ -3,7 +3,7 @@
 //! a safety archive, and those of `23556f45` also its seal. `fc21ec75` has left copies after their catch-up, a repair, and
 //! a clear of inactive tenants. `0f863d32` has left merges with the times of their writes, one of an unsorted file.
 //! `cb1ed369` has left merges of a shuffled file and with references. `3e9ad42e` has left a merge that appended
-//! references, and a sync that undid its nudges.
+//! references, and a sync that undid its nudges. `17170989` has left a sync that had emptied lists to wait for a target.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -25,7 +25,7 @@ const STEP: usize = 4;
 fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let mut folders = [
         "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75", "0f863d32",
-        "cb1ed369", "3e9ad42e",
+        "cb1ed369", "3e9ad42e", "17170989",
     ]
     .map(|it| entries(&released(it).join("jobs")))
     .concat();
@@ -54,7 +54,8 @@ fn is_unidentified(folder: &Path) -> bool {
 fn finish(job: &KilledJob, words: &str) {
     let ended = job.world.run(words).succeeds();
     // As in the release, a new job replaces such a merge, and a sync whose standby exists.
-    if !is_unidentified(&job.folder) && !job.folder.ends_with("standby.sync") {
+    let has_standby = ["standby.sync", "standby-postponing"].map(|it| job.folder.ends_with(it));
+    if !is_unidentified(&job.folder) && !has_standby.contains(&true) {
         job.assert_was_continued(&ended);
     }
     job.assert_is_finished();
@@ -121,7 +122,7 @@ fn a_live_migration_is_continued_from_each_stage() {
 }
 
 #[test]
-fn a_first_sync_is_continued_from_each_stage() {
+fn a_sync_is_continued_from_each_stage() {
     for_each_stage("standby", STEP, resume_by_id);
 }
 
@@ -165,7 +166,7 @@ fn every_job_is_cancelled_in_each_stage_without_a_loss() {
             .succeeds();
         job.assert_nothing_is_left();
         assert_eq!((contents(), store.aliases()), before);
-        if job.words.starts_with("col copy") {
+        if job.words.starts_with("col copy Note") {
             assert_eq!(store.tenants("Note")["cold"], Activity::Cold);
         }
     });

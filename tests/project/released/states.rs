@@ -1,4 +1,5 @@
-//! Runs, checkpoints, partitioned jobs and standbys of `91d56b5f` continue, and a checkpoint of `5044785b` with packs.
+//! Runs, checkpoints, partitioned jobs and standbys of `91d56b5f` continue, a checkpoint of `5044785b` with packs, and a
+//! run of `17170989` that began in the middle of its list.
 
 use std::path::PathBuf;
 
@@ -101,6 +102,16 @@ fn a_run_of_clears_is_recognised_by_its_released_hash() {
     recorded.continue_run();
     let store = recorded.world.store();
     assert_eq!(store.count("Article") + store.count("Author"), 0);
+}
+
+#[test]
+fn a_run_keeps_the_collection_that_it_began_with() {
+    let recorded = Recorded::of_release("17170989", "turned-run");
+    let ended = recorded.run("jobs resume 0282c3b8").succeeds();
+    let results = ended.stderr.split("done: backup of `").skip(1);
+    let order = Vec::from_iter(results.filter_map(|it| it.split('`').next()));
+    assert_eq!(order, ["Author", "Book", "Article"], "{ended:#?}");
+    recorded.assert_is_archived("Author");
 }
 
 #[test]
