@@ -5,6 +5,7 @@ mod crashes;
 mod failover;
 mod histories;
 mod living;
+mod references;
 mod sites;
 mod standbys;
 mod tenants;

@@ -139,6 +139,20 @@ impl Copier {
         })
     }
 
+    /// Writes a page of the source's objects without their references, and returns those that the target refuses.
+    pub async fn write_without_references(
+        &self,
+        member: &CollectionCopy<'_>,
+        page: &Page,
+    ) -> Result<Vec<Reject>> {
+        let policy = &self.comparison.policy;
+        let incomplete = member
+            .target
+            .write_objects_and_references(policy, &self.objects, None, page)
+            .await?;
+        Ok(incomplete.refused)
+    }
+
     /// Deletes from the target those of these objects that the source no longer has, or that no longer match the
     /// filter. Returns the keys of the deleted ones.
     pub async fn delete_if_gone_from_source(

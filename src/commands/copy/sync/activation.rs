@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::TenantPair;
+use crate::commands::listing::versions::{VersionReader, Versions};
 use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::live::tenants::{TENANTS_PER_WINDOW, change};
 use crate::error::Result;
@@ -20,6 +21,13 @@ pub(super) struct Window {
     pub tenants: Vec<Tenant>,
     pub after: Option<Key>,
     pub until: Option<Key>,
+}
+
+impl Window {
+    /// Returns a reader of those `versions` that belong to this window.
+    pub fn reader_of<'a>(&self, versions: &'a Versions) -> VersionReader<'a> {
+        versions.reader_for_range(self.after.clone(), self.until.clone())
+    }
 }
 
 /// Divides tenants into consecutive windows, each with only a few tenants that need to be activated.

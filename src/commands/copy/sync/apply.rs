@@ -1,9 +1,11 @@
 //! Changes a standby as the scan has found necessary: properties and tenants, then objects, at last the states of
 //! tenants and aliases.
 //!
-//! This module changes the schema, the tenants and the aliases, and saves the result. `objects` does the step between.
+//! This module changes the schema, the tenants and the aliases, and saves the result. `windows` does the step between.
 
 mod objects;
+mod order;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
@@ -30,12 +32,13 @@ use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::Reject;
 use crate::sync::Mutex;
 use crate::weaviate::{TenantState, TenantStatus};
-pub(super) use objects::sync_objects;
+pub(super) use windows::sync_objects;
 
 /// Applies the differences that a scan has found to one standby, so that it equals its source.
 pub(super) struct StandbyUpdater<'a> {
     member: &'a CollectionCopy<'a>,
     standby: Standby<'a>,
+    /// Its `changed` objects have the versions that the standby had before the sync, and the new ones are uncertain.
     scan: Scan,
     copier: Copier,
 
@@ -44,7 +47,7 @@ pub(super) struct StandbyUpdater<'a> {
     /// The objects that lack only references to objects that the source does not have either. Each sync checks them
     /// again.
     dangling: Mutex<BTreeSet<Key>>,
-    /// The number of changed objects that the source has deleted since the scan.
+    /// The number of objects that the standby had, and that the source has deleted since the scan.
     vanished: AtomicU64,
     done: Mutex<&'a mut Synced>,
 }
@@ -116,6 +119,7 @@ impl<'a> StandbyUpdater<'a> {
             scan.tenants
                 .extend(standby.tenants_where(|it| it.treatment == Treatment::Follow));
         }
+        scan.changed = standby.record.standby_versions_of(&scan.changed).await?;
         done.deleted += scan.counts.losses.in_deleted_tenants;
         done.tenants_created += created.len() as u64;
         done.tenants_deleted += deleted.len() as u64;

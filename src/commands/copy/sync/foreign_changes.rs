@@ -31,10 +31,7 @@ impl<'a> CheckedStandbyKeys<'a> {
         comparison: &'a Comparison,
         listed: &'a [Tenant],
     ) -> Self {
-        let recorded = standby
-            .record
-            .standby
-            .reader_for_range(window.after.clone(), window.until.clone());
+        let recorded = window.reader_of(&standby.record.standby);
         let size = comparison.source.keys.keys_at_once();
         let keys = Keys::of(&comparison.policy, &comparison.target.keys).with_page_size(size);
         CheckedStandbyKeys {

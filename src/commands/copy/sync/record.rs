@@ -543,6 +543,21 @@ impl StandbyRecord {
         self.intents.set_version_of_keys(&keys, Version::Deleted)
     }
 
+    /// Returns a temporary file with the `keys` and their recorded versions in the standby. An object that the standby
+    /// lacks is [`Version::Uncertain`]. Unlike a listing, the record does not depend on the replica that answers.
+    pub async fn standby_versions_of(&self, keys: &Versions) -> Result<Versions> {
+        let versions = self.create_temporary_key_file()?;
+        let mut appender = Appender::for_file(&versions);
+        let mut recorded = self.standby.reader_for_range(None, None);
+        let mut keys = keys.reader_for_range(None, None);
+        while let Some((key, _)) = keys.next().await? {
+            let version = recorded.version_of_key(&key)?;
+            appender.push(key, version.unwrap_or(Version::Uncertain))?;
+        }
+        appender.flush()?;
+        Ok(versions)
+    }
+
     /// Creates an empty temporary file for a set of keys. It has no name, so it is gone when the process ends.
     pub fn create_temporary_key_file(&self) -> Result<Versions> {
         let path = self.folder.file_path("scratch");

@@ -225,8 +225,7 @@ impl Standby<'_> {
             .as_ref()
             .map_or(&record.source, |it| &it.source);
         let [mut copied, mut sent_back, mut starts] =
-            [&record.source, of_opposite, &record.lifetimes]
-                .map(|it| it.reader_for_range(window.after.clone(), window.until.clone()));
+            [&record.source, of_opposite, &record.lifetimes].map(|it| window.reader_of(it));
         let mut files = [
             &scan.changed,
             &to_read.contested,

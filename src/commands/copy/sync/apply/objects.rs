@@ -1,8 +1,7 @@
 //! Copies the changed objects to the standbys of a sync, and deletes those that their sources no longer have.
 //!
-//! The work proceeds by windows, which are groups of tenants that are active together. Each object is read from both
-//! ends once more. It is written only if its contents differ, and only if the standby still has the version that a
-//! sync has left.
+//! Each object is read from both ends once more. It is written only if its contents differ, and only if the standby still
+//! has the version that a sync has left. `order` decides which objects of a window come first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,213 +9,134 @@ use std::sync::atomic::Ordering;
 
 use super::StandbyUpdater;
 use crate::commands::copy::migration::batch::ReferredObjects;
-use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
-use crate::commands::copy::sync::scan::read_key_batch;
-use crate::commands::copy::sync::searchable::SyncedObjects;
+use crate::commands::copy::sync::activation::Window;
+use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::{Version, VersionReader};
 use crate::commands::receiver::{Contents, DanglingReferenceFinder};
 use crate::error::Result;
-use crate::model::{Key, Renames, Tenant};
+use crate::model::{Key, Renames};
 use crate::pipe::{Page, Reject, Selection};
 use crate::weaviate::ObjectChangeKind;
 
-/// Copies the changed objects to all standbys, and deletes the objects that their sources no longer have. The objects
-/// of one tenant are handled in all standbys together, because they may refer to each other.
-pub(in crate::commands::copy::sync) async fn sync_objects(
-    group: &mut [StandbyUpdater<'_>],
-) -> Result<()> {
-    let tenants = group.iter().flat_map(|it| &it.scan.tenants).cloned();
-    let wakes = |tenant: &Tenant| {
-        let mut pairs = group.iter().filter_map(|it| it.standby.tenants.get(tenant));
-        pairs.any(|it| it.needs_source_activation() || it.is_inactive_in_standby())
-    };
-    for window in divide_into_windows(tenants.collect(), wakes) {
-        while let Err(error) = activate_and_sync_window(group, &window).await {
-            let mut has_lost = false;
-            for follower in &mut *group {
-                has_lost |= follower
-                    .standby
-                    .exclude_unavailable_source_tenants(&error)
-                    .await?;
-                follower
-                    .rejected
-                    .lock()
-                    .retain(|key, _| follower.standby.syncs_tenant(&key.tenant));
-            }
-            if !has_lost {
-                return Err(error);
-            }
-        }
-    }
-    Ok(())
+/// What holds for an object at the point of a window at which it is copied.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// The targets of its references may follow. A list that lacks one is postponed, and the object is rejected for now.
+    Early,
+    /// It is written without references, only so that others can refer to it. Its centroid must wait for other vectors.
+    Provisional,
+    /// It is written with all its lists, whatever is missing.
+    Final,
 }
 
-async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
-    let has_references = group.iter().any(|it| it.copier.writes_references());
-    let mut activated: Vec<ActivatedNames> =
-        group.iter().map(|_| ActivatedNames::default()).collect();
-    let outcome = async {
-        for (follower, done) in group.iter().zip(&mut activated) {
-            follower
-                .activate_window_tenants(window, has_references, done)
-                .await?;
-        }
-        sync_objects_in_window(group, window).await?;
-        for follower in group {
-            follower.make_searchable(window).await?;
-            let standby = &follower.standby;
-            let changed = &follower.scan.tenants;
-            let woken = standby.filter_tenants_of_window(window, |tenant, it| {
-                changed.contains(tenant) && it.needs_source_activation()
-            });
-            Box::pin(
-                follower
-                    .member
-                    .train_standby_compression(&standby.now.target, woken),
-            )
-            .await?;
-        }
-        Ok(())
-    };
-    let mut outcome = outcome.await;
-    for (follower, done) in group.iter().zip(activated) {
-        outcome = outcome.and(follower.standby.deactivate_at_both_ends(done).await);
-    }
-    outcome
+/// A part of the changed objects.
+#[derive(Clone, Copy)]
+pub(super) enum Chosen {
+    All,
+    /// Those that the standby did not have before the sync.
+    New,
+    /// Those that it had.
+    Existing,
 }
 
-async fn sync_objects_in_window(group: &[StandbyUpdater<'_>], window: &Window) -> Result<()> {
-    // Standbys with centroid vectors come last, because a centroid is computed from the vectors that the standby has at
-    // that moment.
-    let mut ordered = Vec::from_iter(group);
-    ordered.sort_by_key(|it| it.has_centroid_vectors());
-    for follower in ordered {
-        follower.apply_window_changes(window).await?;
-    }
-    for follower in group.iter().filter(|it| it.copier.postpones_references()) {
-        follower
-            .copy_again(&follower.rejected_keys_in(window))
-            .await?;
-    }
-
-    // An object may refer to one that was copied after it, and tenants refuse a reference to a missing object.
-    let mut before = usize::MAX;
-    loop {
-        let rejected: Vec<Vec<Key>> = group.iter().map(|it| it.rejected_keys_in(window)).collect();
-        let count = rejected.iter().map(Vec::len).sum();
-        if count >= std::mem::replace(&mut before, count) {
-            return Ok(());
-        }
-        for (follower, keys) in group.iter().zip(rejected) {
-            follower.copy_again(&keys).await?;
+impl Chosen {
+    /// True if the part has the object of which the standby had this version.
+    fn includes(self, version: Version) -> bool {
+        match self {
+            Chosen::All => true,
+            Chosen::New => version == Version::Uncertain,
+            Chosen::Existing => version != Version::Uncertain,
         }
     }
 }
 
 impl StandbyUpdater<'_> {
-    /// Checks that searches find the objects that this sync has copied in a window, and repairs the indexes if not.
-    /// After an interrupted sync and with `--verify`, it checks all objects of the window.
-    async fn make_searchable(&self, window: &Window) -> Result<()> {
-        let target = &self.member.target;
-        let standby = &self.standby;
-        let tenants = standby
-            .filter_tenants_of_window(window, |tenant, _| self.scan.tenants.contains(tenant));
-        let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
-        if tenants.is_empty() || !has_written && !target.must_search_for_earlier_writes()? {
-            return Ok(());
-        }
-        let keys = if target.must_search_for_earlier_writes()? {
-            &standby.record.standby
-        } else {
-            &self.scan.changed
-        };
-        let synced = SyncedObjects {
-            standby,
-            comparison: &self.copier.comparison,
-            keys,
-        };
-        target
-            .make_searchable_in_active_tenants(&synced, &BTreeSet::from_iter(tenants))
-            .await
-    }
-
     fn batch_size(&self) -> usize {
         let asked = self.member.session.tuning.batch_size;
         (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.objects_per_request())
     }
 
-    /// Activates the window's inactive tenants that have changes, in source and standby. With `has_references` it
-    /// activates all of them, because a reference can be written only while the tenant is active in the collection that
-    /// it points to.
-    async fn activate_window_tenants(
+    /// Deletes the objects of a window that only the standby has.
+    pub(super) async fn delete_extra_objects(&self, window: &Window, turn: Turn) -> Result<()> {
+        let mut deleted = window.reader_of(&self.scan.deleted);
+        while let Some(keys) = self.next_key_batch(&mut deleted, Chosen::All).await? {
+            self.delete_objects_from_standby(&keys, turn).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies the `chosen` ones among the changed objects of a window, in the order of their keys.
+    pub(super) async fn copy_changes(
         &self,
         window: &Window,
-        has_references: bool,
-        done: &mut ActivatedNames,
+        chosen: Chosen,
+        turn: Turn,
     ) -> Result<()> {
-        let standby = &self.standby;
-        let changed = &self.scan.tenants;
-        let source = standby.filter_tenants_of_window(window, |tenant, it| {
-            (has_references || changed.contains(tenant)) && it.needs_source_activation()
-        });
-        let inactive = standby.filter_tenants_of_window(window, |tenant, it| {
-            (has_references || changed.contains(tenant)) && it.is_inactive_in_standby()
-        });
-        standby
-            .activate_at_both_ends(&source, &inactive, done)
-            .await
+        let mut changed = window.reader_of(&self.scan.changed);
+        while let Some(keys) = self.next_key_batch(&mut changed, chosen).await? {
+            self.copy_or_delete(&keys, turn).await?;
+        }
+        Ok(())
     }
 
-    async fn apply_window_changes(&self, window: &Window) -> Result<()> {
-        let after = &window.after;
-        let until = &window.until;
-        let mut deleted = self
-            .scan
+    /// Copies these objects, and deletes from the standby those that the source has deleted since the scan.
+    async fn copy_or_delete(&self, keys: &[Key], turn: Turn) -> Result<()> {
+        let vanished = self.copy_differing_objects(keys, turn).await?;
+        if vanished.is_empty() {
+            return Ok(());
+        }
+        self.check_further_deletions(&vanished)?;
+        self.delete_objects_from_standby(&vanished, turn).await
+    }
+
+    /// Fails if deleting these objects, too, would exceed `--max-deletes`. Each object counts once, and only if the
+    /// standby had it before the sync.
+    fn check_further_deletions(&self, keys: &[Key]) -> Result<()> {
+        let counted = self.scan.deleted.keys_with_version(keys)?;
+        let mut changed = self.scan.changed.reader_for_keys(keys);
+        let mut lost = Vec::new();
+        for key in keys.iter().filter(|key| !counted.contains(key)) {
+            let version = changed.version_of_key(key)?;
+            if version.is_some_and(|it| Chosen::Existing.includes(it)) {
+                lost.push(key.clone());
+            }
+        }
+        self.scan
             .deleted
-            .reader_for_range(after.clone(), until.clone());
-        while let Some(keys) = self.next_key_batch(&mut deleted).await? {
-            self.delete_objects_from_standby(&keys).await?;
-        }
-        let mut changed = self
-            .scan
-            .changed
-            .reader_for_range(after.clone(), until.clone());
-        while let Some(keys) = self.next_key_batch(&mut changed).await? {
-            // The standby has an outdated version of an object that the source has deleted since the scan.
-            let vanished = self
-                .copy_differing_objects(&keys, ReferredObjects::MayFollow)
-                .await?;
-            if !vanished.is_empty() {
-                let more = vanished.len() as u64;
-                let all = self.vanished.fetch_add(more, Ordering::Relaxed) + more;
-                self.standby
-                    .check_max_deletes(&self.scan.counts.losses, all)?;
-                self.delete_objects_from_standby(&vanished).await?;
-            }
-        }
-        Ok(())
+            .set_version_of_keys(&lost, Version::Uncertain)?;
+
+        let more = lost.len() as u64;
+        let all = self.vanished.fetch_add(more, Ordering::Relaxed) + more;
+        self.standby
+            .check_max_deletes(&self.scan.counts.losses, all)
     }
 
-    async fn next_key_batch(&self, keys: &mut VersionReader<'_>) -> Result<Option<Vec<Key>>> {
-        while let Some(mut batch) = read_key_batch(keys, self.batch_size()).await? {
-            batch.retain(|key| self.standby.syncs_tenant(&key.tenant));
-            if !batch.is_empty() {
-                return Ok(Some(batch));
+    async fn next_key_batch(
+        &self,
+        keys: &mut VersionReader<'_>,
+        chosen: Chosen,
+    ) -> Result<Option<Vec<Key>>> {
+        let size = self.batch_size();
+        let mut batch = Vec::new();
+        while batch.len() < size
+            && let Some((key, version)) = keys.next().await?
+        {
+            if chosen.includes(version) && self.standby.syncs_tenant(&key.tenant) {
+                batch.push(key);
             }
         }
-        Ok(None)
+        Ok((!batch.is_empty()).then_some(batch))
     }
 
-    /// Copies these rejected objects once more, after all other objects of their window.
-    async fn copy_again(&self, keys: &[Key]) -> Result<()> {
+    /// Copies these rejected objects once more, after the objects to which they may refer.
+    pub(super) async fn copy_again(&self, keys: &[Key]) -> Result<()> {
         for some in keys.chunks(self.batch_size()) {
-            self.copy_differing_objects(some, ReferredObjects::AreWritten)
-                .await?;
+            self.copy_or_delete(some, Turn::Final).await?;
         }
         Ok(())
     }
 
-    fn rejected_keys_in(&self, window: &Window) -> Vec<Key> {
+    pub(super) fn rejected_keys_in(&self, window: &Window) -> Vec<Key> {
         let is_inside = |key: &&Key| window.tenants.binary_search(&key.tenant).is_ok();
         self.rejected
             .lock()
@@ -227,8 +147,8 @@ impl StandbyUpdater<'_> {
     }
 
     /// Deletes from the standby those of these objects that the source still lacks, and records that. The others are
-    /// copied instead.
-    async fn delete_objects_from_standby(&self, keys: &[Key]) -> Result<()> {
+    /// copied instead, in their final turn.
+    async fn delete_objects_from_standby(&self, keys: &[Key], turn: Turn) -> Result<()> {
         self.member.session.stop.check()?;
         let standby = &self.standby;
         let comparison = &self.copier.comparison;
@@ -254,6 +174,9 @@ impl StandbyUpdater<'_> {
             .set_version_of_keys(&deleted, Version::Deleted)?;
         let mut kept = keys.to_vec();
         kept.retain(|key| deleted.binary_search(key).is_err());
+        for key in &deleted {
+            self.rejected.lock().remove(key);
+        }
         record.record_versions_and_clear_intents(
             deleted
                 .into_iter()
@@ -262,26 +185,27 @@ impl StandbyUpdater<'_> {
         )?;
 
         // An object that was not deleted is back in the source, or the standby cannot delete it.
-        if !kept.is_empty() {
-            let stuck = self
-                .copy_differing_objects(&kept, ReferredObjects::MayFollow)
-                .await?
-                .into_iter();
-            let reason = "it was deleted from the source, and the standby does not delete it";
-            self.rejected
-                .lock()
-                .extend(stuck.map(|key| (key, reason.to_owned())));
+        if kept.is_empty() {
+            return Ok(());
         }
+        if turn != Turn::Final {
+            let with_version = |key: Key| {
+                let time = found.get(&key).map(|it| it.times.updated);
+                (key, time.map_or(Version::Uncertain, Version::Updated))
+            };
+            return self.scan.changed.add(kept.into_iter().map(with_version));
+        }
+        let stuck = self.copy_differing_objects(&kept, turn).await?.into_iter();
+        let reason = "it was deleted from the source, and the standby does not delete it";
+        self.rejected
+            .lock()
+            .extend(stuck.map(|key| (key, reason.to_owned())));
         Ok(())
     }
 
     /// Copies those of these objects that differ between source and standby, and records their versions. Returns the
     /// keys of those that only the standby has.
-    async fn copy_differing_objects(
-        &self,
-        keys: &[Key],
-        referred: ReferredObjects,
-    ) -> Result<Vec<Key>> {
+    async fn copy_differing_objects(&self, keys: &[Key], turn: Turn) -> Result<Vec<Key>> {
         let standby = &self.standby;
         let comparison = &self.copier.comparison;
         self.member.session.stop.check()?;
@@ -299,7 +223,7 @@ impl StandbyUpdater<'_> {
 
         let mut rejects = page.unreadable.clone();
         rejects.extend(
-            self.write_differing_objects(page, &ours, &theirs, referred)
+            self.write_differing_objects(page, &ours, &theirs, turn)
                 .await?,
         );
         let failed: BTreeMap<Key, String> =
@@ -314,7 +238,8 @@ impl StandbyUpdater<'_> {
                 .set_version_of_keys(&Vec::from_iter(failed.keys().cloned()), Version::Uncertain)?;
         }
         // While a replica is down, no version is recorded, so that a later sync brings the objects to that replica.
-        if self.member.target.client.degraded().is_none() {
+        // A provisional object stays uncertain too, so that it is completed even after a kill.
+        if self.member.target.client.degraded().is_none() && turn != Turn::Provisional {
             let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
             let version = |updated| Version::from_update_time(updated, standby.source_time);
             let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
@@ -360,7 +285,7 @@ impl StandbyUpdater<'_> {
         Ok(found)
     }
 
-    fn has_centroid_vectors(&self) -> bool {
+    pub(super) fn has_centroid_vectors(&self) -> bool {
         let shape = &self.copier.comparison.target.shape;
         !shape.centroids.vectors.is_empty()
     }
@@ -388,7 +313,7 @@ impl StandbyUpdater<'_> {
         page: Page,
         ours: &Contents,
         theirs: &Contents,
-        referred: ReferredObjects,
+        turn: Turn,
     ) -> Result<Vec<Reject>> {
         let target = &self.member.target;
 
@@ -442,12 +367,7 @@ impl StandbyUpdater<'_> {
                 objects: Some(differing),
                 ..Selection::default()
             });
-            let copied = self
-                .copier
-                .write_page_referring_to(self.member, selection.of(page)?, referred)
-                .await?;
-            self.done.lock().copied += copied.written.len() as u64;
-            rejects = [copied.refused, copied.unlinked].concat();
+            rejects = self.write_page(selection.of(page)?, turn).await?;
         }
         if !equal.is_empty() {
             target
@@ -467,5 +387,20 @@ impl StandbyUpdater<'_> {
             .record
             .record_versions_and_clear_intents(sorted.into_iter().map(version).collect())?;
         Ok(rejects)
+    }
+
+    /// Writes objects as their `turn` allows, and counts the complete ones. Returns the rejected ones.
+    async fn write_page(&self, page: Page, turn: Turn) -> Result<Vec<Reject>> {
+        let copier = &self.copier;
+        let referred = match turn {
+            Turn::Provisional => return copier.write_without_references(self.member, &page).await,
+            Turn::Early => ReferredObjects::MayFollow,
+            Turn::Final => ReferredObjects::AreWritten,
+        };
+        let copied = copier
+            .write_page_referring_to(self.member, page, referred)
+            .await?;
+        self.done.lock().copied += copied.written.len() as u64;
+        Ok([copied.refused, copied.unlinked].concat())
     }
 }
