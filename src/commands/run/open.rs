@@ -100,6 +100,8 @@ impl<'a> Run<'a> {
         let collections = Vec::from_iter(names.iter().map(ToString::to_string));
         let begins_with = match &continued {
             Some((_, run)) => order::start_of_continued_run(run, &collections),
+            // A failing collection would end the run before any other is saved, if the run began with it.
+            None if request.limits.fail_fast => None,
             None => start_of_new_run(session, &key, &options, &collections)?,
         };
         let (repeats_after, started, folder) = match continued {

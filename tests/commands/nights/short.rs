@@ -191,3 +191,33 @@ fn of_n_collections_each_that_fits_into_a_night_is_saved_in_any_n_nights() {
         }
     }
 }
+
+#[test]
+fn with_fail_fast_a_blocked_collection_does_not_keep_the_earlier_ones_from_being_saved() {
+    let world = server(&[5, 5, 50]);
+    let nightly = NIGHTLY.replace("--resume", "--fail-fast");
+    let gamma = ("GET", "/v1/objects?class=Gamma");
+    world.run_killed(&nightly, 3, gamma, Moment::Before);
+
+    for _ in 0..2 {
+        world.pass_hours(25);
+        let ended = world.run(&nightly).exits(Exit::Mismatch);
+        assert_eq!(done(&ended), ["Alpha", "Beta"]);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn with_fail_fast_an_unreadable_collection_does_not_keep_the_earlier_ones_from_being_saved() {
+    let world = server(&[5, 5, 50]);
+    let nightly = format!("{NIGHTLY} --fail-fast --retry-for 1ms");
+    let gamma = "/v1/objects?class=Gamma";
+    let failing = Rule::new("GET", gamma, When::Always, support::unavailable());
+    world.sandbox.faults().add(failing);
+
+    for _ in 0..3 {
+        let ended = world.run(&nightly).exits(Exit::Exhausted);
+        assert_eq!(done(&ended), ["Alpha", "Beta"]);
+        world.pass_hours(25);
+    }
+}
