@@ -1,11 +1,11 @@
 //! Every way to write a collection gives each reference once, and leaves the server's indexes right, although the
 //! server treats an append differently from every other write.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use support::program::{Ended, Exit, Moment, World};
@@ -54,10 +54,16 @@ fn beacons(class: &str, targets: &[u128]) -> Value {
 impl Scene {
     /// With tenants in the `schema`, the objects are in the tenant `a`. The object [`MISSING`] is deleted.
     fn new(way: Way, schema: &Value, targets: &[u128]) -> Self {
-        let world = World::new(Settings {
+        Scene::over(Store::new(), way, schema, targets)
+    }
+
+    /// Like [`Scene::new`], on a server with this empty store.
+    fn over(store: Store, way: Way, schema: &Value, targets: &[u128]) -> Self {
+        let settings = Settings {
             modules: vec!["text2vec-ollama".to_owned()],
             ..Settings::default()
-        });
+        };
+        let world = World::over(settings, store);
         let has_tenants = schema["multiTenancyConfig"].is_object();
         let tenant = if has_tenants { "a" } else { "" };
         let create = |class: &str| {
@@ -225,6 +231,97 @@ fn a_long_list_is_replaced_and_a_short_one_appended() {
         scene.assert_lists(&targets);
         assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), appends);
     }
+}
+
+fn with_tenants() -> Value {
+    json!({"multiTenancyConfig": {"enabled": true}})
+}
+
+/// The number of appends with which four lists of 40 references are written.
+fn count_appends(store: Store, way: Way, schema: &Value) -> usize {
+    let targets = [1; 40];
+    let scene = Scene::over(store, way, schema, &targets);
+    scene.run().succeeds();
+    scene.assert_lists(&targets);
+    scene.world.sandbox.count(APPEND.0, APPEND.1)
+}
+
+#[test]
+fn only_with_tenants_on_a_cluster_an_append_is_short() {
+    let cluster = || Store::cluster(2);
+    assert_eq!(count_appends(cluster(), Way::Restore, &with_tenants()), 2);
+    assert_eq!(count_appends(cluster(), Way::Restore, &json!({})), 1);
+    assert_eq!(
+        count_appends(Store::new(), Way::Restore, &with_tenants()),
+        1
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_way_that_appends_keeps_it_short_with_tenants_on_a_cluster() {
+    for way in [Way::Merge, Way::Copy, Way::MergingCopy, Way::Sync] {
+        let appends = count_appends(Store::cluster(2), way, &with_tenants());
+        assert_eq!(appends, 2, "{way:?}");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_append_is_short_if_the_server_does_not_show_its_nodes() {
+    for status in [403, 503] {
+        let scene = Scene::new(Way::Restore, &with_tenants(), &[1; 40]);
+        let body = "refused".to_owned();
+        let fault = Fault::Proxy { status, body };
+        let rule = Rule::new("GET", "/v1/cluster/statistics", When::Always, fault);
+        scene.world.sandbox.faults().add(rule);
+        scene.run().succeeds();
+        scene.assert_lists(&[1; 40]);
+        assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 2);
+    }
+}
+
+/// Restores four lists with a missing target into a tenant on a cluster, while the `fault` strikes the third append.
+/// That is the first of two objects whose lists are replaced together. Returns the events from its arrival on: `(` when
+/// an append arrives, `)` when it has taken effect, and `r` for a read of the lists.
+fn events_after_third_append(fault: Fault) -> String {
+    let scene = Scene::over(
+        Store::cluster(2),
+        Way::Restore,
+        &with_tenants(),
+        &[1, MISSING],
+    );
+    let sandbox = &scene.world.sandbox;
+    let rule = Rule::new(APPEND.0, APPEND.1, When::Nth(3..=3), fault);
+    sandbox.faults().add(rule);
+    let events = Arc::new(Mutex::new(String::new()));
+    let log = events.clone();
+    sandbox.on_request(move |request| {
+        let has_arrived = request.status.is_none();
+        if request.matches(APPEND.0, APPEND.1) {
+            log.lock()
+                .unwrap()
+                .push(if has_arrived { '(' } else { ')' });
+        } else if request.matches(LISTING.0, LISTING.1) && has_arrived {
+            log.lock().unwrap().push('r');
+        }
+    });
+
+    scene.run().succeeds();
+    scene.assert_lists(&[1]);
+    let events = events.lock().unwrap();
+    let (third, _) = events.match_indices('(').nth(2).unwrap();
+    events[third..].to_owned()
+}
+
+#[test]
+#[ignore = "thorough"]
+fn with_tenants_on_a_cluster_the_lists_with_a_missing_target_are_appended_one_at_a_time() {
+    // A simultaneous append would arrive during the delay.
+    let slow = events_after_third_append(Fault::Stall(Some(Duration::from_millis(300))));
+    assert!(slow.starts_with("()()"), "{slow}");
+    let lost = events_after_third_append(Fault::ResetAfter);
+    assert!(lost.starts_with("()r"), "{lost}");
 }
 
 #[test]

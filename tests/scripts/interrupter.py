@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import http.server
 import re
+import socket
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,11 +19,13 @@ class Trap:
     """Springs at request number `count` of those that match `pattern`.
 
     `action` gets the path and the body once they are sent to the server. When it returns, both connections are closed.
+    With `keeps_server_end`, only the job's connection is, as behind HAProxy, and the trap has sprung once the server replies.
     """
 
     pattern: str
     action: Callable[[str, str], None]
     count: int = 1
+    keeps_server_end: bool = False
     has_sprung: bool = False
 
 
@@ -43,6 +46,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if trap:
                 self.close_connection = True
                 trap.action(self.path, body.decode())
+                if trap.keeps_server_end:
+                    self.connection.shutdown(socket.SHUT_RDWR)
+                    node.getresponse().read()
                 trap.has_sprung = True
                 return
             reply = node.getresponse()

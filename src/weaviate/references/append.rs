@@ -18,12 +18,15 @@ use crate::weaviate::references::sink::ReferenceSink;
 
 /// The maximum number of references in one call that appends.
 const MAX_REFERENCES_PER_APPEND: usize = 3_000;
+/// The same where the server's lookups are slow. They store nothing, so they must end before the wait for a lost append
+/// has seen two equal reads. For 3,000 references, two nodes of 1.39 need up to ten seconds.
+const MAX_REFERENCES_WITH_SLOW_LOOKUPS: usize = 100;
 
 impl ReferenceSink {
     /// Appends references that were never sent, in a collection that only the job writes.
     pub(super) async fn append_unsent_references(&self, batch: &mut ReferenceBatch) -> Result<()> {
         loop {
-            let chosen = self.next_to_append(&batch.objects);
+            let chosen = self.next_to_append(&batch.objects).await;
             if chosen.is_empty() {
                 return Ok(());
             }
@@ -43,7 +46,7 @@ impl ReferenceSink {
             .sort_by(|one, two| one.links.key.cmp(&two.links.key));
         loop {
             let most = batch.objects_per_look.min(lookout.max_objects());
-            let mut chosen = self.next_to_append(&batch.objects);
+            let mut chosen = self.next_to_append(&batch.objects).await;
             chosen.truncate(most);
             if chosen.is_empty() {
                 return Ok(());
@@ -128,9 +131,22 @@ impl ReferenceSink {
         Ok(())
     }
 
+    /// True if the server may ask other nodes for both ends of each reference before it stores any of an append. Appends
+    /// must then be short, and a batch must send one at a time, because several are as slow as one long append.
+    pub(super) async fn has_slow_lookups(&self) -> bool {
+        // Short appends are right on any server, so a failed question stops nothing and is not repeated.
+        let ask = || async { self.client.may_be_cluster().await.unwrap_or(true) };
+        self.append_rule.looks_up_ends && *self.may_be_cluster.get_or_init(ask).await
+    }
+
     /// The first objects that can be appended to, up to the size of one request.
-    fn next_to_append(&self, objects: &[ObjectWriteProgress]) -> Vec<usize> {
-        let most = self.portion.lock().most().min(MAX_REFERENCES_PER_APPEND);
+    async fn next_to_append(&self, objects: &[ObjectWriteProgress]) -> Vec<usize> {
+        let limit = if self.has_slow_lookups().await {
+            MAX_REFERENCES_WITH_SLOW_LOOKUPS
+        } else {
+            MAX_REFERENCES_PER_APPEND
+        };
+        let most = self.portion.lock().most().min(limit);
         let can_append = |object: &ObjectWriteProgress| {
             object.state == ReferenceWriteState::New && self.append_rule.allows(&object.links)
         };

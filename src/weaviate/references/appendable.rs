@@ -25,6 +25,8 @@ pub(super) struct AppendRule {
     /// True if each replica gives an appended object another time. The server then repairs the replicas that seem
     /// outdated, and does not index the references that it copies (1.30).
     splits_replicas: bool,
+    /// True if the server looks up both ends of all references of an append before it stores one, as it does with tenants.
+    pub looks_up_ends: bool,
     /// The properties in which the server drops a target that is appended twice.
     without_duplicates: HashSet<String>,
 }
@@ -42,6 +44,7 @@ impl AppendRule {
             splits_replicas: has_replicas && !Capability::SharedAppendTime.is_in(server),
             outdates_indexes: indexes["indexNullState"] == true
                 || indexes["indexTimestamps"] == true,
+            looks_up_ends: definition.has_tenants()?,
             without_duplicates: without_duplicates.collect(),
         })
     }

@@ -7,6 +7,7 @@
 //! keeps a retry from overtaking an append.
 
 mod append;
+mod append_queue;
 mod append_wait;
 mod appendable;
 mod batch;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures_util::future::{BoxFuture, join_all};
+use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::Result;
@@ -23,6 +24,7 @@ use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::index::reindexer::Reindexer;
+use crate::weaviate::references::append_queue::AppendQueue;
 use crate::weaviate::references::appendable::AppendRule;
 use crate::weaviate::references::batch::{
     CentroidState, ObjectWriteProgress, ReferenceBatch, ReferenceWriteState,
@@ -75,6 +77,8 @@ pub struct ReferenceSink {
     pub(super) keeps_others: bool,
     /// True to report an object whose list has a missing target, and not to append that list.
     postpones_dangling: bool,
+    /// False if the server is known to be a single node; empty until that matters.
+    pub(super) may_be_cluster: OnceCell<bool>,
     /// The maximum size of appending calls learned from time-outs, for all lanes.
     pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
@@ -114,6 +118,7 @@ impl ReferenceSink {
             is_resumed: false,
             keeps_others: false,
             postpones_dangling: false,
+            may_be_cluster: OnceCell::new(),
             portion: Mutex::default(),
             written: AtomicU64::new(0),
             outdated: Arc::default(),
@@ -260,7 +265,8 @@ impl ReferenceSink {
             ReferenceWriteOutcome::Refused(words) => words,
         };
         if is_in_doubt {
-            self.replace_lists(object, None).await?;
+            self.replace_lists(object, None, &AppendQueue::default())
+                .await?;
         }
         object.give_up(format!(
             "the server cannot compute its centroid vector: {why}"
@@ -279,6 +285,7 @@ impl ReferenceSink {
                 continue;
             }
             let mut keys = HashSet::new();
+            let queue = AppendQueue::default();
             let lookout = batch.lookout.as_deref();
             let all = batch.objects.iter_mut().enumerate();
             let open = all.filter(|(_, it)| is_unsent(it));
@@ -287,7 +294,7 @@ impl ReferenceSink {
                 .take(at_once)
                 .take_while(|(_, it)| keys.insert(it.links.key.clone()));
             let (places, calls): (Vec<_>, Vec<_>) = chosen
-                .map(|(at, it)| (at, self.replace_lists(it, lookout)))
+                .map(|(at, it)| (at, self.replace_lists(it, lookout, &queue)))
                 .unzip();
             if places.is_empty() {
                 return Ok(());
@@ -325,6 +332,7 @@ impl ReferenceSink {
         &self,
         object: &mut ObjectWriteProgress,
         mut lookout: Option<&dyn ConcurrentWriteLookout>,
+        queue: &AppendQueue,
     ) -> Result<()> {
         let mut next = match object.state {
             ReferenceWriteState::Unseen | ReferenceWriteState::New => 0,
@@ -348,6 +356,15 @@ impl ReferenceSink {
                 ReferenceWriteOutcome::Dangling if self.postpones_dangling => {
                     object.give_up(POSTPONED_REASON);
                     return Ok(());
+                }
+                ReferenceWriteOutcome::Dangling if self.has_slow_lookups().await => {
+                    let Some(mut has_lost_append) = queue.next_turn().await else {
+                        // The object stays open, and continues after the wait for that append.
+                        return Ok(());
+                    };
+                    let appended = Box::pin(self.append_dangling(object, next, lookout)).await;
+                    *has_lost_append = object.has_lost_append;
+                    appended?
                 }
                 ReferenceWriteOutcome::Dangling => {
                     Box::pin(self.append_dangling(object, next, lookout)).await?

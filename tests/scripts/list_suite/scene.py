@@ -48,8 +48,13 @@ class Scene:
 
     def save(self, name, lists, **settings):
         """Creates a collection with one document for each list of users, deletes the user `LOST`, and returns an archive."""
-        self.create(name, settings)
         self.write([{"class": "User", "id": id_of("User", LOST)}])
+        self.write_documents(name, lists, settings)
+        self.application.must("DELETE", f"objects/User/{id_of('User', LOST)}")
+        return self.back_up(name)
+
+    def write_documents(self, name, lists, settings):
+        self.create(name, settings)
         documents = []
         for number, users in enumerate(lists):
             values = {"title": f"document {number}", "views": 0}
@@ -57,7 +62,8 @@ class Scene:
             document = {"class": name, "id": id_of("Doc", number), "properties": values, "vector": [1, number, 0.5]}
             documents.append(document | ({"tenant": TENANT} if self.tenant_of(name) else {}))
         self.write(documents)
-        self.application.must("DELETE", f"objects/User/{id_of('User', LOST)}")
+
+    def back_up(self, name):
         self.machine.run(f"col backup {name} -o {name}")
         [archive] = (self.machine.home / name).glob(f"{name}_*")
         return archive.relative_to(self.machine.home)
@@ -94,9 +100,9 @@ def differences(expected, found):
 
 
 @contextlib.contextmanager
-def new_scene(options, folder, users, **variables):
+def new_scene(options, folder, users, nodes=1, **variables):
     """Starts a server that has these further variables, and this number of users."""
-    cluster = servers(options.server, folder, options.first_port)
+    cluster = servers(options.server, folder, options.first_port, nodes)
     cluster.settings |= variables
     with cluster, Interrupter(cluster.port(1)) as relay:
         scene = Scene(options, folder, cluster, relay)
