@@ -85,7 +85,7 @@ const SPECIAL_SETTINGS: [(SettingLocation, SettingTreatment); 16] = [
 
 /// The members of a vector index, at any depth, that only tune its speed and its use of memory. A server that drops one still
 /// stores the same objects and answers the same queries. Whatever is not listed here may change results.
-const INDEX_TUNING: [&str; 21] = [
+const INDEX_TUNING: [&str; 22] = [
     // HNSW, and the point at which a dynamic index becomes one.
     "cleanupIntervalSeconds",
     "dynamicEfFactor",
@@ -101,6 +101,7 @@ const INDEX_TUNING: [&str; 21] = [
     // Quantizers.
     "bitCompression",
     "cache",
+    "rescoreFactor",
     "rescoreLimit",
     "trainingLimit",
     // HFresh. 1.35 dropped the first of these, and 1.36 the next three.
