@@ -71,6 +71,7 @@ pub(in super::super) async fn handle(
         exchange.finish(&shared.service.store);
     }
 
+    shared.delay_reply().await;
     match plan.instead {
         None => frame::deliver(answer, plan.delivery, &cutter),
         Some(instead) => deliver_instead(instead),

@@ -61,6 +61,8 @@ pub(in crate::sandbox) struct Shared {
     log: Mutex<Vec<RequestInfo>>,
     arrivals: AtomicU64,
     names_routes: AtomicBool,
+    /// The time for which each reply is held back.
+    round_trip: Mutex<Duration>,
     /// Each request that is being served holds a clone.
     active_requests: Arc<()>,
 }
@@ -115,6 +117,7 @@ impl Sandbox {
             log: Mutex::default(),
             arrivals: AtomicU64::new(0),
             names_routes: AtomicBool::new(false),
+            round_trip: Mutex::default(),
             active_requests: Arc::default(),
         });
         let stop = CancellationToken::new();
@@ -189,6 +192,13 @@ impl Sandbox {
     #[doc(hidden)]
     pub fn name_calls_as_routes(&self) {
         self.shared.names_routes.store(true, Ordering::Relaxed);
+    }
+
+    /// From now on, every reply arrives this much later, as from a remote server. That is no fault, so it lasts when the
+    /// faults are cleared.
+    #[doc(hidden)]
+    pub fn set_round_trip(&self, time: Duration) {
+        *self.shared.round_trip.lock() = time;
     }
 
     /// All served requests, in the order in which they finished.
@@ -315,6 +325,7 @@ async fn handle(
     let mut response = plan.delivery.deliver(reply, &cutter);
     let time = shared.service.store.read().now();
     response.headers_mut().extend(date(time));
+    shared.delay_reply().await;
     response
 }
 
@@ -391,6 +402,14 @@ impl Shared {
             faults.stall(duration, release).await;
         }
         plan
+    }
+
+    /// Holds a finished reply back for the round trip.
+    pub(in crate::sandbox) async fn delay_reply(&self) {
+        let time = *self.round_trip.lock();
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
     }
 
     fn close_for(&self, duration: Duration) {

@@ -112,6 +112,17 @@ impl World {
         }
     }
 
+    /// Delays every reply for so long that the program takes the server for a remote one.
+    pub fn far_away(self) -> World {
+        self.move_far_away();
+        self
+    }
+
+    /// Like [`World::far_away`], from now on.
+    pub fn move_far_away(&self) {
+        self.sandbox.set_round_trip(Duration::from_millis(31));
+    }
+
     pub fn store(&self) -> &Store {
         self.sandbox.store()
     }
