@@ -182,6 +182,17 @@ impl GrpcClient {
     }
 
     fn start_call(&self, method: Method, message: Bytes, key: Option<String>) -> PendingCall {
+        self.start_call_up_to(method, message, key, self.limit)
+    }
+
+    /// Starts a call that fails as too large if its reply has more than `max_bytes`.
+    fn start_call_up_to(
+        &self,
+        method: Method,
+        message: Bytes,
+        key: Option<String>,
+        max_bytes: usize,
+    ) -> PendingCall {
         let over = self.connection_for(method);
         let (http, line) = over.least_busy_connection();
         let call = GrpcCallSettings {
@@ -190,7 +201,7 @@ impl GrpcClient {
             patience: over.patience,
             url: format!("{}{}", self.address, method.path()),
             key,
-            limit: self.limit,
+            limit: self.limit.min(max_bytes),
             buffers: self.buffers.clone(),
             link: self.link.clone(),
             throttle: self.throttle.clone(),
@@ -217,7 +228,7 @@ impl GrpcClient {
 
     fn connection_for(&self, method: Method) -> &ConnectionPool {
         match method.timeout_kind() {
-            TimeoutKind::Read | TimeoutKind::Probe => &self.reads,
+            TimeoutKind::Read | TimeoutKind::ReadUpTo(_) => &self.reads,
             TimeoutKind::Write => &self.writes,
         }
     }

@@ -73,16 +73,17 @@ impl Client {
     }
 
     /// Sends a search, or waits for the call `before` that has sent it ahead. Returns the reply, and the pending call
-    /// for the following page if `next` creates its request.
+    /// for the following page if `next` creates its request. A reply of more than `max_bytes` fails as too large.
     pub(in crate::weaviate) async fn call_with_read_ahead(
         &self,
         grpc: &GrpcClient,
         message: Bytes,
         before: Option<PendingCall>,
         next: Option<NextRequestBuilder>,
+        max_bytes: usize,
     ) -> Result<(Bytes, Option<PendingCall>)> {
         let method = Method::Search;
-        let begin = || grpc.start_call(method, message.clone(), self.key());
+        let begin = || grpc.start_call_up_to(method, message.clone(), self.key(), max_bytes);
         let pending = before.unwrap_or_else(begin);
         match self
             .await_reply_with_retries(grpc, method, pending, message.clone(), next)
@@ -167,10 +168,12 @@ impl Client {
         next: Option<NextRequestBuilder>,
     ) -> ReplyAndNextCall {
         let key = pending.call().key.clone();
+        let max_bytes = pending.call().limit;
         let replies = match grpc.await_reply(method, pending, next).await {
             Ok(replies) => replies,
             Err(status) => {
-                erased(self.repeat_refused_call(grpc, method, message, key, status)).await?
+                erased(self.repeat_refused_call(grpc, method, message, key, max_bytes, status))
+                    .await?
             }
         };
         grpc.is_failing.store(false, Ordering::Relaxed);
@@ -192,10 +195,12 @@ impl Client {
         method: Method,
         message: Bytes,
         key: Option<String>,
+        max_bytes: usize,
         status: Status,
     ) -> ReplyAndNextCall {
         let send = |method, message| {
-            grpc.await_reply(method, grpc.start_call(method, message, self.key()), None)
+            let pending = grpc.start_call_up_to(method, message, self.key(), max_bytes);
+            grpc.await_reply(method, pending, None)
         };
         let mut answer = Err(status);
         let mut repeats = self.start_rate_limit_retries(method.timeout_kind());

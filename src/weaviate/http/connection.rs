@@ -67,8 +67,8 @@ pub struct Connection {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::weaviate) enum TimeoutKind {
     Read,
-    /// Like `Read`, and a large reply is not waited for.
-    Probe,
+    /// Like `Read`, and a reply of more than this many bytes is not waited for.
+    ReadUpTo(usize),
     Write,
 }
 

@@ -13,10 +13,11 @@ use std::fmt;
 use crate::error::{Reaction, Result};
 use crate::model::{DataType, Definition, Key, PropertyType, TOO_DEEP};
 use crate::pipe::{Reject, Visit, Walk};
+use crate::sync::erased;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{GrpcClient, Method};
 use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::requests::MAX_SAMPLE_BYTES;
+use crate::weaviate::http::client::requests::{ANY_REPLY_BYTES, MAX_SAMPLE_BYTES};
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
@@ -113,40 +114,36 @@ fn is_exact_over_grpc(property: &PropertyType) -> bool {
 }
 
 impl Client {
-    /// Reads a page according to the plan.
+    /// Reads a page according to the plan. It fails as too large if a reply has more than `max_bytes`.
     pub(in crate::weaviate) async fn read_page(
         &self,
         plan: ReadPlan,
         request: &PageRequest<'_>,
         read_ahead: &mut ReadAhead,
+        max_bytes: usize,
     ) -> Result<ReadPage> {
+        let list = |with_vectors| self.list_page_up_to(request, with_vectors, max_bytes);
+        let search = |grpc, parts, read_ahead| {
+            self.search_with_read_ahead(grpc, request, parts, read_ahead, max_bytes)
+        };
+        let mut no_read_ahead = ReadAhead::default();
         let page = match (plan, self.confirmed_grpc_for(request.collection)) {
             (ReadPlan::Grpc, Some(grpc)) => {
-                let searched =
-                    self.search_with_read_ahead(grpc, request, RequestedParts::All, read_ahead);
-                ReadPage::from_grpc_page(searched.await?)
+                ReadPage::from_grpc_page(search(grpc, RequestedParts::All, read_ahead).await?)
             }
             (ReadPlan::KeysOverGrpc, Some(grpc)) => {
-                let searched =
-                    self.search_with_read_ahead(grpc, request, RequestedParts::Keys, read_ahead);
-                ReadPage::from_grpc_page(searched.await?)
+                ReadPage::from_grpc_page(search(grpc, RequestedParts::Keys, read_ahead).await?)
             }
             (ReadPlan::Joined, Some(grpc)) => {
-                let (listed, searched) = tokio::join!(
-                    self.list_page(request, false),
-                    self.search_page_over_grpc(grpc, request, RequestedParts::Vectors)
-                );
+                let vectors = erased(search(grpc, RequestedParts::Vectors, &mut no_read_ahead));
+                let (listed, searched) = tokio::join!(list(false), vectors);
                 ReadPage::join_rest_and_grpc(listed?, searched?)
             }
-            (ReadPlan::PropertiesOverRest, _) => {
-                ReadPage::from_rest_page(self.list_page(request, false).await?)
-            }
+            (ReadPlan::PropertiesOverRest, _) => ReadPage::from_rest_page(list(false).await?),
             (ReadPlan::KeysOverGrpc | ReadPlan::KeysOverRest, _) => {
-                return Ok(ReadPage::from_rest_page(
-                    self.list_page(request, false).await?,
-                ));
+                return Ok(ReadPage::from_rest_page(list(false).await?));
             }
-            _ => ReadPage::from_rest_page(self.list_page(request, true).await?),
+            _ => ReadPage::from_rest_page(list(true).await?),
         };
         self.reread_inexact(page, request)
             .await
@@ -172,10 +169,12 @@ impl Client {
         request: &PageRequest<'_>,
         parts: RequestedParts,
         read_ahead: &mut ReadAhead,
+        max_bytes: usize,
     ) -> Result<GrpcSearchPage> {
         let (before, follow) = read_ahead.take_prefetched_and_plan_next(request, parts);
         let next = follow.clone().map(NextPageRequest::into_request_builder);
-        let turn = self.call_with_read_ahead(grpc, request.encode_grpc_search(parts), before, next);
+        let message = request.encode_grpc_search(parts);
+        let turn = self.call_with_read_ahead(grpc, message, before, next, max_bytes);
         let (reply, behind) = turn.await?;
         let page = GrpcSearchPage::parse(reply, request.tenant)?;
         read_ahead.store_prefetched(follow, &page, behind);
@@ -187,7 +186,21 @@ impl Client {
         request: &PageRequest<'_>,
         with_vectors: bool,
     ) -> Result<RestPage> {
-        let body = self.fetch_raw_page(request, with_vectors).await?;
+        self.list_page_up_to(request, with_vectors, ANY_REPLY_BYTES)
+            .await
+    }
+
+    /// Lists a page over REST. It fails as too large if the reply has more than `max_bytes`.
+    pub(in crate::weaviate) async fn list_page_up_to(
+        &self,
+        request: &PageRequest<'_>,
+        with_vectors: bool,
+        max_bytes: usize,
+    ) -> Result<RestPage> {
+        let patience = TimeoutKind::ReadUpTo(max_bytes);
+        let body = self
+            .fetch_raw_page_with_timeout(patience, request, with_vectors)
+            .await?;
         let page = RestPage::parse(body, request.tenant)?;
         self.note_object_sizes(page.len(), page.bytes());
         Ok(page)
@@ -202,18 +215,11 @@ impl Client {
         let fitting = MAX_SAMPLE_BYTES / self.typical_object_bytes().max(1);
         request.limit = request.limit.min(fitting as u32).max(1);
         while request.limit > 1 {
-            match self
-                .fetch_raw_page_with_timeout(TimeoutKind::Probe, request, false)
-                .await
-            {
+            match self.list_page_up_to(request, false, MAX_SAMPLE_BYTES).await {
                 Err(error) if error.reaction() == Reaction::TooLarge => {
                     request.limit = request.limit.div_ceil(4)
                 }
-                body => {
-                    let page = RestPage::parse(body?, request.tenant)?;
-                    self.note_object_sizes(page.len(), page.bytes());
-                    return Ok(page);
-                }
+                page => return page,
             }
         }
         self.list_page(request, false).await

@@ -22,6 +22,7 @@ use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
 use small_tenants::PrefetchedTenantReplies;
@@ -60,6 +61,8 @@ enum ListingPurpose<'a> {
     Probe(ReadPlan),
     /// To return the objects as a page of the job.
     Page(&'a mut ReadAhead),
+    /// Like `Page`, for one tenant of a group. A reply of more than `max_bytes` fails as too large.
+    Group { max_bytes: usize },
 }
 
 impl CollectionSource {
@@ -232,7 +235,7 @@ impl CollectionSource {
         erased(async move {
             let plan = match purpose {
                 ListingPurpose::Probe(plan) => plan,
-                ListingPurpose::Page(_) => match self.later_plan {
+                ListingPurpose::Page(_) | ListingPurpose::Group { .. } => match self.later_plan {
                     Some(later) if self.client.confirmed_grpc_for(&self.name).is_some() => later,
                     _ => self.plan,
                 },
@@ -277,17 +280,18 @@ impl CollectionSource {
         purpose: &mut ListingPurpose<'_>,
     ) -> Result<ReadPage> {
         let client = &self.client;
-        match (purpose, client.collection_if_replicas_checked(&self.name)) {
-            (ListingPurpose::Probe(_), _) => {
-                client
-                    .read_page(plan, request, &mut ReadAhead::default())
+        let replicated = client.collection_if_replicas_checked(&self.name);
+        let mut no_read_ahead = ReadAhead::default();
+        let (replicated, read_ahead, max_bytes) = match purpose {
+            ListingPurpose::Probe(_) => (None, &mut no_read_ahead, ANY_REPLY_BYTES),
+            ListingPurpose::Page(read_ahead) => (replicated, &mut **read_ahead, ANY_REPLY_BYTES),
+            ListingPurpose::Group { max_bytes } => (replicated, &mut no_read_ahead, *max_bytes),
+        };
+        match replicated {
+            None => client.read_page(plan, request, read_ahead, max_bytes).await,
+            Some(collection) => {
+                Box::pin(client.read_page_comparing_replicas(&collection, plan, request, max_bytes))
                     .await
-            }
-            (ListingPurpose::Page(read_ahead), None) => {
-                client.read_page(plan, request, read_ahead).await
-            }
-            (ListingPurpose::Page(_), Some(collection)) => {
-                Box::pin(client.read_page_comparing_replicas(&collection, plan, request)).await
             }
         }
     }
@@ -383,7 +387,7 @@ impl CollectionSource {
     }
 
     /// Like [`Source::fetch`], with the `counts` of tenants that were just activated. If there are any, the small
-    /// tenants of the page are read at the same time.
+    /// tenants of the page are read at the same time, also from a local server.
     pub(crate) async fn fetch_with_counts(
         &self,
         lane: &Lane,
@@ -429,7 +433,7 @@ impl CollectionSource {
         let mut objects = 0;
         let mut bytes = 0;
         let tenants = self.tenants_from(from, until);
-        let mut early = PrefetchedTenantReplies::default();
+        let mut early = PrefetchedTenantReplies::new(self.group_rule(counts), budget);
 
         for (at, tenant) in tenants.iter().enumerate() {
             loop {
@@ -442,9 +446,15 @@ impl CollectionSource {
                     .map(|until| until.id);
                 let room = budget.objects.saturating_sub(objects).max(1);
 
-                if !counts.is_empty() && early.is_empty() && after.is_none() {
-                    let small = self.prefetch_small_tenants(&tenants[at..], counts, until, room);
-                    early = erased(small).await;
+                if after.is_none() {
+                    if objects > 0 && self.ends_page_before(tenant, &early, objects) {
+                        return Ok(combine_pages(pages, position, bytes, false));
+                    }
+                    if early.may_begin_group() {
+                        let ahead = &tenants[at..];
+                        erased(self.prefetch_small_tenants(&mut early, ahead, counts, until, room))
+                            .await;
+                    }
                 }
                 let (limit, listed) = if let Some(reply) = early.take(tenant, after) {
                     (reply.limit, reply.page)

@@ -126,15 +126,16 @@ impl Client {
         }))
     }
 
-    /// The ids and update times of one page, from the address of each node that is up.
+    /// The ids and update times of one page, from the address of each node that is up. The replies hold the
+    /// properties too, and one of more than `max_bytes` fails as too large.
     pub(in crate::weaviate) async fn update_times_per_node(
         &self,
         request: &PageRequest<'_>,
+        max_bytes: usize,
     ) -> Result<Vec<UpdateTimesById>> {
-        let pages = self
-            .nodes
-            .iter()
-            .map(|node| self.tolerate_down_node(|| node.list_page(request, false)));
+        let pages = self.nodes.iter().map(|node| {
+            self.tolerate_down_node(|| node.list_page_up_to(request, false, max_bytes))
+        });
         let mut all = Vec::new();
         for page in join_all(pages).await {
             if let Some(page) = page? {

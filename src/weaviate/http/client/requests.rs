@@ -29,6 +29,8 @@ const MAX_PAGE_BYTES: usize = 64 << 20;
 const MAX_OTHER_REPLY_BYTES: usize = 32 << 20;
 /// The maximum size of a sample of several objects.
 pub(in crate::weaviate) const MAX_SAMPLE_BYTES: usize = 256 << 10;
+/// The limit of a caller that takes every reply within the maximum sizes of its protocol.
+pub(in crate::weaviate) const ANY_REPLY_BYTES: usize = usize::MAX;
 /// The maximum size of a refusal. Only its text matters, which is at the start.
 const MAX_ERROR_REPLY_BYTES: usize = 64 << 10;
 
@@ -188,10 +190,9 @@ impl Client {
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
-        let longest = if patience == TimeoutKind::Probe {
-            MAX_SAMPLE_BYTES
-        } else {
-            max_reply_bytes(path)
+        let longest = match patience {
+            TimeoutKind::ReadUpTo(bytes) => bytes.min(max_reply_bytes(path)),
+            TimeoutKind::Read | TimeoutKind::Write => max_reply_bytes(path),
         };
         let mut transfer = Transfer::new(Route::Rest, silence);
         let began = Instant::now();
@@ -248,7 +249,7 @@ impl Client {
             if body.len() <= SMALL_REPLY_BYTES && body.len() + chunk.len() > SMALL_REPLY_BYTES {
                 // Reserves the size of the last reply at once, because growing by doubling could use twice as much
                 // memory.
-                body.reserve(self.usual_reply.load(Ordering::Relaxed));
+                body.reserve(self.usual_reply.load(Ordering::Relaxed).min(longest));
             }
             body.extend_from_slice(&chunk);
         }

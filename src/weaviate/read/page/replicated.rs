@@ -46,6 +46,7 @@ impl Client {
         collection: &ReplicatedCollection,
         plan: ReadPlan,
         request: &PageRequest<'_>,
+        max_bytes: usize,
     ) -> Result<ReadPage> {
         let Some(first) = request
             .after
@@ -56,9 +57,11 @@ impl Client {
         let first = ObjectId::from_u128(first);
         let settings = collection.settings();
 
-        let lists = self.list_replica_update_times(collection, request).await?;
+        let lists = self
+            .list_replica_update_times(collection, request, max_bytes)
+            .await?;
         let mut page = self
-            .read_page(plan, request, &mut ReadAhead::default())
+            .read_page(plan, request, &mut ReadAhead::default(), max_bytes)
             .await?;
         let mut ids: BTreeSet<ObjectId> = page.keys().map(|key| key.id).collect();
         ids.extend(lists.iter().flat_map(UpdateTimesById::keys));
@@ -176,9 +179,10 @@ impl Client {
         &self,
         collection: &ReplicatedCollection,
         request: &PageRequest<'_>,
+        max_bytes: usize,
     ) -> Result<Vec<UpdateTimesById>> {
         if self.has_node_urls() {
-            return self.update_times_per_node(request).await;
+            return self.update_times_per_node(request, max_bytes).await;
         }
         self.detect_node_in_maintenance(&collection.name, request.tenant)
             .await?;

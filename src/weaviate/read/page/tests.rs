@@ -9,6 +9,7 @@ use crate::model::{CollectionName, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, decode_vector};
 use crate::sandbox::{Sandbox, Settings, Store};
 use crate::weaviate::Role;
+use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::*;
 
 /// Records the visited objects.
@@ -126,7 +127,12 @@ impl Scene {
     async fn read(&self, plan: ReadPlan) -> Shown {
         let page = self
             .client
-            .read_page(plan, &self.request(), &mut ReadAhead::default())
+            .read_page(
+                plan,
+                &self.request(),
+                &mut ReadAhead::default(),
+                ANY_REPLY_BYTES,
+            )
             .await
             .expect("a page");
         shown(&page)
