@@ -242,7 +242,11 @@ impl Backup<'_> {
         } else {
             &[]
         };
-        self.tenant_activating_source(tenants, Fields::KeysOverRest, counts)
+        let source = self
+            .selected_objects_source(tenants.clone(), Fields::KeysOverRest)
+            .counted(counts.iter().cloned())
+            .with_tenant_sizes(|tenant| self.seen.count_in_tenant(tenant));
+        self.with_tenant_activation(source, &tenants)
             .with_unreadable_tenant_handling(IfUnreadable::Ignore)
     }
 

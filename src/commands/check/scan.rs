@@ -208,10 +208,12 @@ impl<'a> Scan<'a> {
             .while_queue_moves()
             .await?;
 
+        let sizes = Box::pin(client.tenant_sizes_if_remote(name, window)).await;
         let source = self
             .check
             .live
-            .new_object_source(Fields::Keys, window.clone());
+            .new_object_source(Fields::Keys, window.clone())
+            .with_tenant_sizes(|tenant| sizes.get(tenant).copied());
         let mut keys = Keys::of(&session.context().policy, &source);
         loop {
             let found = Box::pin(

@@ -1,6 +1,6 @@
 //! The stages of a clear, and the source and sink that delete objects by id.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
@@ -183,10 +183,9 @@ impl Clear<'_> {
             0
         };
 
-        let all = self
-            .client
-            .count_in(name, &self.tenants_for_final_count(facts).await?)
-            .await?;
+        let tenants = self.tenants_for_final_count(facts).await?;
+        let counts = self.client.counts_of(name, &tenants).await?;
+        let all = counts.iter().sum();
         let mut left = ObjectsLeft {
             all,
             stuck: 0,
@@ -199,10 +198,13 @@ impl Clear<'_> {
             let policy = self.session.context().policy;
             let began = job_start_millis(&self.folder.state()?)?;
             let proof = self.recreation.prove_safety()?;
+            let sizes = BTreeMap::from_iter(tenants.into_iter().zip(counts));
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
-            let source = self.deletion_source(Some(&proof), Fields::KeysOverRest);
+            let source = self
+                .deletion_source(Some(&proof), Fields::KeysOverRest)
+                .with_tenant_sizes(|tenant| sizes.get(tenant).copied());
 
-            self.wait_until_replicas_agree(&proof).await?;
+            self.wait_until_replicas_agree(&source).await?;
             let progress = self.open_final_count_progress(all).await?;
             let remains = reconcile::retry_deletes_and_count_remaining(
                 &policy,
@@ -238,11 +240,10 @@ impl Clear<'_> {
 
     /// Lists the ids to delete until the replicas agree on them. Objects that the answering replica lacks would neither
     /// be deleted nor reported.
-    async fn wait_until_replicas_agree(&self, proof: &SafetyProof) -> Result<()> {
-        let source = self.deletion_source(Some(proof), Fields::KeysOverRest);
+    async fn wait_until_replicas_agree(&self, source: &CollectionSource) -> Result<()> {
         let name = &self.request.collection;
         let tenants = self.tenants_to_clear();
-        assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, &source)
+        assurance::list_until_replicas_agree(self.session, &self.client, name, tenants, source)
             .await
     }
 

@@ -14,6 +14,7 @@ use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions, key_before_tenant};
 use crate::commands::live::handle::{CollectionHandle, Fields};
+use crate::commands::live::source::InspectedSource;
 use crate::commands::receiver::{ContentHasher, Contents};
 use crate::commands::session::Session;
 use crate::error::Result;
@@ -184,6 +185,13 @@ impl End {
         }
     }
 
+    fn with_tenant_sizes(self, size_of: impl Fn(&Tenant) -> Option<u64>) -> Self {
+        End {
+            keys: self.keys.with_tenant_sizes(size_of),
+            ..self
+        }
+    }
+
     /// Tells the readers how many objects the collection has, so that they can request a few selected ids directly
     /// instead of scanning it.
     pub fn with_object_count(self, objects: u64) -> Self {
@@ -314,6 +322,17 @@ impl Comparison {
             source: self.source.with_selection(selection),
             target: self.target.with_selection(&of_target),
             is_filtered: !selection.filters.is_empty(),
+            ..self
+        }
+    }
+
+    /// Lets both ends list small tenants together. The counts of the `source` serve the target too, because they only
+    /// choose the groups.
+    pub fn with_tenant_sizes_of(self, source: &InspectedSource) -> Self {
+        let size_of = |tenant: &Tenant| source.count_in_tenant(tenant);
+        Comparison {
+            source: self.source.with_tenant_sizes(size_of),
+            target: self.target.with_tenant_sizes(size_of),
             ..self
         }
     }

@@ -447,7 +447,8 @@ impl CollectionCopy<'_> {
             tenants,
             self.target.renames.clone(),
         )?
-        .with_selection(&self.selection);
+        .with_selection(&self.selection)
+        .with_tenant_sizes_of(&self.seen);
         Ok(Comparison {
             source: comparison.source.with_object_count(self.seen.count),
             began: self.began,

@@ -254,7 +254,7 @@ impl CollectionPlan {
         found: &Definition,
         tenants: &[Tenant],
     ) -> Result<Comparison> {
-        Comparison::new(
+        let comparison = Comparison::new(
             session,
             &self.request,
             self.seen.live.clone(),
@@ -262,7 +262,8 @@ impl CollectionPlan {
             found,
             tenants,
             self.target.renames.clone(),
-        )
+        )?;
+        Ok(comparison.with_tenant_sizes_of(&self.seen))
     }
 
     /// The active tenants that the job may write in the target.

@@ -6,6 +6,7 @@
 //! namespaces), and it needs more permissions than a count (1.40). The third is listing every id over REST. A missing
 //! count is an error, never 0.
 
+use std::collections::BTreeMap;
 use std::slice;
 use std::sync::atomic::Ordering;
 
@@ -108,6 +109,28 @@ impl Client {
         .await
     }
 
+    /// Counts active tenants of a remote server, only to choose those whose requests wait together. A tenant has no
+    /// entry if its count fails or would need a listing, and none has one on a local server.
+    pub(crate) async fn tenant_sizes_if_remote(
+        &self,
+        name: &CollectionName,
+        tenants: &[Tenant],
+    ) -> BTreeMap<Tenant, u64> {
+        let mut sizes = BTreeMap::new();
+        if !self.has_high_latency() || tenants.len() < 2 {
+            return sizes;
+        }
+        for some in tenants.chunks(TENANTS_IN_QUERY) {
+            let counts = erased(self.count_without_listing(name, some));
+            // A lasting cause also fails the requests for which the sizes were wanted, and those report it.
+            let Ok(Some(counts)) = self.count_or_fail_if_unloaded(name, some, counts).await else {
+                break;
+            };
+            sizes.extend(some.iter().cloned().zip(counts));
+        }
+        sizes
+    }
+
     /// Returns true once, after objects had to be listed in order to count them, which takes much longer.
     pub fn has_news_of_listing(&self) -> bool {
         self.count_methods
@@ -130,19 +153,29 @@ impl Client {
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Vec<u64>> {
+        if let Some(counts) = self.count_without_listing(name, tenants).await? {
+            return Ok(counts);
+        }
+        let first = self.request_to_count_all(name, &tenants[0]);
+        Ok(vec![self.count_by_any_method(&first).await?])
+    }
+
+    /// Counts all these tenants over GraphQL or gRPC; `None` if neither can count now.
+    async fn count_without_listing(
+        &self,
+        name: &CollectionName,
+        tenants: &[Tenant],
+    ) -> Result<Option<Vec<u64>>> {
         self.detect_node_in_maintenance(name, &tenants[0]).await?;
         let some = tenants
             .iter()
             .map(|tenant| self.request_to_count_all(name, tenant));
         let some: Vec<CountRequest<'_>> = some.collect();
         if let Some(counts) = self.count_over_graphql(&some).await? {
-            return Ok(counts);
+            return Ok(Some(counts));
         }
         let messages = some.iter().map(CountRequest::to_grpc_message).collect();
-        if let Some(counts) = self.count_each_over_grpc(name, messages).await? {
-            return Ok(counts);
-        }
-        Ok(vec![self.count_by_any_method(&some[0]).await?])
+        self.count_each_over_grpc(name, messages).await
     }
 
     async fn count_by_any_method(&self, of: &CountRequest<'_>) -> Result<u64> {

@@ -38,6 +38,8 @@ pub struct CollectionSource {
     later_plan: Option<ReadPlan>,
     /// The number of objects in tenants that were counted a moment ago.
     counted: HashMap<Tenant, u64>,
+    /// The expected number of objects in tenants, which only chooses those that are read together.
+    sizes: HashMap<Tenant, u64>,
     /// The sum of the counts of all counted tenants.
     total: u64,
     selection: Arc<Selection>,
@@ -82,6 +84,7 @@ impl CollectionSource {
             plan,
             later_plan: None,
             counted: HashMap::new(),
+            sizes: HashMap::new(),
             total: 0,
             selection: Arc::default(),
             parts: Arc::default(),
@@ -101,6 +104,18 @@ impl CollectionSource {
         self.total = self.counted.values().sum();
         self.counted.remove(&Tenant::NONE);
         self
+    }
+
+    /// Sets the expected number of objects in each tenant for which `size_of` has one, so that small tenants of a remote
+    /// server are read together. Unlike [`CollectionSource::counted`] it proves no end of a tenant, so it suits a
+    /// listing that checks another read.
+    pub(crate) fn with_tenant_sizes(self, size_of: impl Fn(&Tenant) -> Option<u64>) -> Self {
+        if !self.client.has_high_latency() {
+            return self;
+        }
+        let with_size = |tenant: &Tenant| Some((tenant.clone(), size_of(tenant)?));
+        let sizes = self.tenants.iter().filter_map(with_size).collect();
+        CollectionSource { sizes, ..self }
     }
 
     /// Tells the source the definition of its collection. It then hides stray time stamps, and changes from REST to gRPC as

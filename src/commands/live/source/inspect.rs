@@ -47,7 +47,7 @@ pub(crate) struct InspectedSource {
     pub filled: Vec<Tenant>,
     /// The total number of objects in the active tenants that the job reads.
     pub count: u64,
-    /// The number of objects in each active tenant that the job reads.
+    /// The number of objects in each active tenant that the job reads, sorted by tenant.
     pub counts: Vec<(Tenant, u64)>,
     /// The server's time just before the tenants were listed and counted, in Unix milliseconds; `None` if it is
     /// unknown.
@@ -208,6 +208,13 @@ impl InspectedSource {
     pub fn active_tenants(&self) -> impl Iterator<Item = &Tenant> {
         let is_active = |tenant: &&Tenant| self.presence.is_active(tenant);
         self.chosen.iter().filter(is_active)
+    }
+
+    /// The number of objects that a tenant had when it was inspected; `None` unless it was active.
+    pub fn count_in_tenant(&self, tenant: &Tenant) -> Option<u64> {
+        let at = self.counts.binary_search_by_key(&tenant, |(it, _)| it);
+        let (_, count) = self.counts[at.ok()?];
+        Some(count)
     }
 
     /// Counts the objects in the job's active tenants that match `selection`, by reading them. Returns `None` if the

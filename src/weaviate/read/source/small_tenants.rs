@@ -133,7 +133,11 @@ impl CollectionSource {
         tenant: &Tenant,
         counts: &BTreeMap<Tenant, u64>,
     ) -> Option<u32> {
-        rule.objects_to_request(self.recent_count_of(tenant, counts)?)
+        let size = match rule {
+            GroupRule::Activated => None,
+            GroupRule::Remote => self.sizes.get(tenant).copied(),
+        };
+        rule.objects_to_request(self.recent_count_of(tenant, counts).or(size)?)
     }
 
     /// True if a page from a remote server that has this many `objects` ends before `tenant`, which does not fit.

@@ -152,7 +152,9 @@ async fn thirty_two_counted_tenants_wait_together_with_one_request_each() {
 #[tokio::test]
 async fn a_local_server_gets_one_tenant_after_the_other() {
     let scene = Scene::new(Duration::ZERO, 12, 10).await;
-    let source = scene.counted_source(ReadPlan::Grpc);
+    let source = scene
+        .counted_source(ReadPlan::Grpc)
+        .with_tenant_sizes(|_| Some(10));
     let pages = all_pages(&source, Budget::of(95, usize::MAX)).await;
     scene.assert_complete(&pages);
     assert_eq!(pages[0].keys.len(), 95);
@@ -218,6 +220,18 @@ async fn a_tenant_that_has_outgrown_its_count_is_read_whole_and_overfills_no_pag
         scene.assert_complete(&pages);
         assert!(pages.iter().all(|it| it.keys.len() <= 56), "{objects}");
     }
+}
+
+#[tokio::test]
+async fn a_size_chooses_the_group_but_only_an_empty_page_ends_the_tenant() {
+    let scene = Scene::new(FAR, 4, 12).await;
+    let short = Rule::new("GET", GROUPED, When::Always, Fault::ShortPage(10));
+    let short = scene.sandbox.faults().add(short);
+    let source = scene
+        .source(ReadPlan::KeysOverRest)
+        .with_tenant_sizes(|_| Some(10));
+    scene.assert_complete(&all_pages(&source, PAGE).await);
+    assert_eq!(scene.sandbox.faults().struck(short), 4);
 }
 
 #[tokio::test]
