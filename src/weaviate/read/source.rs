@@ -505,11 +505,11 @@ impl CollectionSource {
                 let is_whole =
                     after.is_none() && self.page_holds_whole_tenant(tenant, limit, read, counts);
                 let last = page.last_returned().cloned();
-                let is_beyond = last
+                let is_range_read = last
                     .as_ref()
                     .zip(until)
-                    .is_some_and(|(last, until)| last > until);
-                let is_tenant_read = read == 0 || is_beyond || is_whole;
+                    .is_some_and(|(last, until)| last >= until);
+                let is_tenant_read = read == 0 || is_range_read || is_whole;
                 // Objects beyond the range do not count for the size of the page.
                 let size = page.bytes() / page.len().max(1) * within;
                 page.truncate(within);

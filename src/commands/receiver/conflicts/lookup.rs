@@ -7,6 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, stream};
 
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{CollectionHandle, Fields};
@@ -33,6 +37,9 @@ const MAX_DENSITY: usize = 4;
 /// How many more objects a page requests than its id range is expected to hold, so that the reply shows where the range
 /// ends.
 const EXTRA_OBJECTS_PER_PAGE: usize = 64;
+/// The number of tenants of a remote server that are looked up at the same time. It is low, because each lookup may
+/// read [`EXTRA_OBJECTS_PER_PAGE`] objects of unknown size.
+const REMOTE_TENANTS_AT_ONCE: usize = 8;
 
 /// The size of the next page of an id range that should hold `expected` objects, of which `read` were read. The size
 /// matters because the server knows no end of a range, and fills every page.
@@ -196,26 +203,72 @@ impl TargetObjectReader {
         keys: &[Key],
         others: usize,
     ) -> Result<BTreeMap<Key, HashedContent>> {
-        let mut stored = BTreeMap::new();
-        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            let read = if others > keys.len() * MAX_DENSITY {
-                self.fetch_by_ids(self.fields, of_tenant).await
-            } else {
-                self.fetch_by_range_or_ids(of_tenant).await
-            };
-            for mut page in self.pages_or_note_deleted_tenant(of_tenant, read).await? {
-                if let Some(reindexer) = &self.reindexer {
-                    page.objects = reindexer.with_bit_flips_undone(page.objects)?;
-                }
-                let readable = self.theirs.hash_objects(&*page.objects)?;
-                // An object that cannot be read cannot be compared, so it counts as different.
-                let unreadable = page.unreadable.into_iter();
-                let unreadable = unreadable.map(|reject| (reject.key, HashedContent::default()));
-                let all = readable.into_iter().chain(unreadable);
-                stored.extend(all.filter(|(key, _)| of_tenant.binary_search(key).is_ok()));
+        let is_scattered = others > keys.len() * MAX_DENSITY;
+        let look_up = |of_tenant| erased(self.read_and_hash_in_tenant(of_tenant, is_scattered));
+        let stored = self.look_up_each_tenant(keys, look_up).await?;
+        Ok(stored.into_iter().collect())
+    }
+
+    /// Reads and hashes the target's objects with these sorted keys of one tenant; by their ids if `is_scattered`.
+    async fn read_and_hash_in_tenant(
+        &self,
+        keys: &[Key],
+        is_scattered: bool,
+    ) -> Result<Vec<(Key, HashedContent)>> {
+        let read = if is_scattered {
+            self.fetch_by_ids(self.fields, keys).await
+        } else {
+            self.fetch_by_range_or_ids(keys).await
+        };
+        let mut stored = Vec::new();
+        for mut page in self.pages_or_note_deleted_tenant(keys, read).await? {
+            if let Some(reindexer) = &self.reindexer {
+                page.objects = reindexer.with_bit_flips_undone(page.objects)?;
             }
+            let readable = self.theirs.hash_objects(&*page.objects)?;
+            // An object that cannot be read cannot be compared, so it counts as different.
+            let unreadable = page.unreadable.into_iter();
+            let unreadable = unreadable.map(|reject| (reject.key, HashedContent::default()));
+            let all = readable.into_iter().chain(unreadable);
+            stored.extend(all.filter(|(key, _)| keys.binary_search(key).is_ok()));
         }
         Ok(stored)
+    }
+
+    /// Runs `look_up` with the sorted `keys` of each tenant, and returns all results in the order of the tenants, or
+    /// the first error in that order. A remote server gets the requests of several tenants at once.
+    ///
+    /// After a failure no lookup begins, but each one that has begun runs to its end, because an abandoned request may
+    /// activate its tenant later.
+    async fn look_up_each_tenant<'a, T: Send>(
+        &self,
+        keys: &'a [Key],
+        look_up: impl Fn(&'a [Key]) -> BoxFuture<'a, Result<Vec<T>>> + Sync,
+    ) -> Result<Vec<T>> {
+        let at_once = if self.live.client.has_high_latency() {
+            REMOTE_TENANTS_AT_ONCE
+        } else {
+            1
+        };
+        let has_failed = &AtomicBool::new(false);
+        let look_up = &look_up;
+        let unless_failed = |of_tenant| async move {
+            if has_failed.load(Ordering::Relaxed) {
+                return Ok(Vec::new());
+            }
+            let found = look_up(of_tenant).await;
+            has_failed.fetch_or(found.is_err(), Ordering::Relaxed);
+            found
+        };
+        let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
+        let lookups = stream::iter(Vec::from_iter(tenants.map(unless_failed)));
+        let outcomes: Vec<_> = erased(lookups.buffered(at_once).collect()).await;
+
+        let mut found = Vec::new();
+        for outcome in outcomes {
+            found.extend(outcome?);
+        }
+        Ok(found)
     }
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is
@@ -242,30 +295,29 @@ impl TargetObjectReader {
     /// Reads the times of the target's objects with these sorted keys. The result may include other objects of
     /// the same id range, and has the time 0 for an object that cannot be read.
     pub(super) async fn read_times(&self, keys: &[Key]) -> Result<HashMap<Key, Times>> {
-        let mut times = HashMap::new();
-        for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-            let ids = self
-                .live
-                .new_object_source(Fields::Keys, [of_tenant[0].tenant.clone()]);
-            let most = (of_tenant.len() * MAX_DENSITY).max(MAX_PAGE.objects as usize);
-            let read = async {
-                let Some(mut pages) = self.list_unless_crowded(&ids, of_tenant, most).await? else {
-                    return self.fetch_by_ids(Fields::Keys, of_tenant).await;
-                };
-                pages.extend(self.fetch_unlisted_by_id(&ids, of_tenant, &pages).await?);
-                Ok(pages)
+        let look_up = |of_tenant| erased(self.read_times_in_tenant(of_tenant));
+        let times = self.look_up_each_tenant(keys, look_up).await?;
+        Ok(times.into_iter().collect())
+    }
+
+    /// Like [`Self::read_times`], for the keys of one tenant.
+    async fn read_times_in_tenant(&self, keys: &[Key]) -> Result<Vec<(Key, Times)>> {
+        let ids = self
+            .live
+            .new_object_source(Fields::Keys, [keys[0].tenant.clone()]);
+        let most = (keys.len() * MAX_DENSITY).max(MAX_PAGE.objects as usize);
+        let read = async {
+            let Some(mut pages) = self.list_unless_crowded(&ids, keys, most).await? else {
+                return self.fetch_by_ids(Fields::Keys, keys).await;
             };
-            for page in self
-                .pages_or_note_deleted_tenant(of_tenant, read.await)
-                .await?
-            {
-                times.extend(page.times()?);
-                times.extend(
-                    page.unreadable
-                        .into_iter()
-                        .map(|it| (it.key, Times::default())),
-                );
-            }
+            pages.extend(self.fetch_unlisted_by_id(&ids, keys, &pages).await?);
+            Ok(pages)
+        };
+        let mut times = Vec::new();
+        for page in self.pages_or_note_deleted_tenant(keys, read.await).await? {
+            times.extend(page.times()?);
+            let unreadable = page.unreadable.into_iter();
+            times.extend(unreadable.map(|it| (it.key, Times::default())));
         }
         Ok(times)
     }

@@ -141,6 +141,23 @@ async fn a_page_requested_ahead_ends_with_the_lane_even_after_a_split() {
 }
 
 #[tokio::test]
+async fn a_range_is_finished_when_its_last_key_has_arrived() {
+    let (sandbox, _client, source) = sources().await;
+    let source = source(ReadPlan::Grpc);
+    let mut whole = Lane::alone(Bounds::ALL_KEYS);
+    let all = read_all(&source, &mut whole).await.concat();
+    let lane = Lane::alone(Bounds::Keys {
+        after: None,
+        until: all.last().cloned(),
+    });
+    let before = sandbox.count_calls("Search");
+    let page = source.fetch(&lane, &lane.cursor, Budget::of(100, usize::MAX));
+    let page = page.await.unwrap();
+    assert!(page.is_last && page.keys == all);
+    assert_eq!(sandbox.count_calls("Search") - before, 1);
+}
+
+#[tokio::test]
 async fn a_failed_page_requested_ahead_is_requested_again_when_it_is_needed() {
     let (sandbox, _client, source) = sources().await;
     let source = source(ReadPlan::Grpc);
