@@ -10,7 +10,9 @@ use crate::commands::check::repair_writes::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
 use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{IndexCheck, Miss, OtherWriters, QueueWait, keys_of_misses};
+use crate::commands::live::indexes::{
+    IndexCheck, Miss, OtherWriters, QueueWait, SmallTenants, keys_of_misses,
+};
 use crate::commands::live::lookup;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants;
@@ -92,6 +94,8 @@ impl ScanPlan {
     ) -> Result<IndexCheck<'a>> {
         let mut check = IndexCheck::new(session, self.client.clone(), self.definition.clone())?;
         check.rewritten = mending.map(|it| it.rewritten.clone());
+        // The scan has all keys of its tenants, so those that share the keys of one search are small.
+        check.small_tenants = (self.client.has_high_latency()).then_some(SmallTenants::Remote);
         Ok(check)
     }
 }

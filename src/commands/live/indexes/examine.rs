@@ -7,11 +7,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use tokio::sync::SemaphorePermit;
+
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{
-    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, map_concurrently,
-    map_with_concurrency_limit,
+    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, SmallTenants,
+    map_concurrently, map_with_concurrency_limit,
 };
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
@@ -144,8 +146,8 @@ impl IndexCheck<'_> {
     async fn find_misses_in_page(&self, page: &[Key], are_suspects: bool) -> Result<Findings> {
         let expires = self.live.definition.has_ttl()?;
         let mut found = Findings::default();
-        let mut stored =
-            self.new_stored_object_reader(self.keys_unconfirmed_by_probes(page).await?);
+        let unconfirmed = self.keys_unconfirmed_by_probes(page).await?;
+        let mut stored = self.stored_object_reader_in_turn(unconfirmed).await;
         while let Some(objects) = stored.next().await? {
             let mut misses = BTreeSet::new();
             for node in self.live.client.replica_search_clients(&self.live.name) {
@@ -350,7 +352,7 @@ impl IndexCheck<'_> {
         notes_splits: bool,
     ) -> Result<BTreeSet<Miss>> {
         keys.retain(|_| !graphs.is_empty());
-        let mut stored = self.new_stored_object_reader(keys);
+        let mut stored = self.stored_object_reader_in_turn(keys).await;
         let mut misses = BTreeSet::new();
         while let Some(objects) = stored.next().await? {
             for node in self.live.client.replica_search_clients(&self.live.name) {
@@ -406,6 +408,19 @@ impl IndexCheck<'_> {
         Ok(Vec::from_iter(found))
     }
 
+    /// Like [`IndexCheck::new_stored_object_reader`], for one of the tenants that are examined together. It may have to
+    /// wait until another of them is read, so the caller must not have such a reader with objects left.
+    async fn stored_object_reader_in_turn(&self, wanted: BTreeSet<Key>) -> StoredObjectReader<'_> {
+        let mut turn = None;
+        if self.small_tenants == Some(SmallTenants::Remote) && !wanted.is_empty() {
+            turn = self.object_reads.acquire().await.ok();
+        }
+        StoredObjectReader {
+            turn,
+            ..self.new_stored_object_reader(wanted)
+        }
+    }
+
     /// Returns a reader for the vectors and coordinates of the `wanted` objects, which must belong to one tenant.
     pub(super) fn new_stored_object_reader(&self, wanted: BTreeSet<Key>) -> StoredObjectReader<'_> {
         let tenant = wanted.first().map(|key| key.tenant.clone());
@@ -431,6 +446,7 @@ impl IndexCheck<'_> {
             source,
             wanted,
             absent: Vec::new(),
+            turn: None,
         }
     }
 }
@@ -450,11 +466,21 @@ pub(super) struct StoredObjectReader<'a> {
     wanted: BTreeSet<Key>,
     /// The keys of the wanted objects that turned out not to be stored.
     absent: Vec<Key>,
+    /// Makes other tenants wait until all wanted objects have been read.
+    turn: Option<SemaphorePermit<'a>>,
 }
 
 impl StoredObjectReader<'_> {
     /// Reads the next group of wanted objects, sorted by key; `None` once all have been read. A group may be empty.
     pub async fn next(&mut self) -> Result<Option<Vec<ObjectEmbeddings>>> {
+        let objects = self.read_next_group().await;
+        if self.wanted.is_empty() {
+            self.turn = None;
+        }
+        objects
+    }
+
+    async fn read_next_group(&mut self) -> Result<Option<Vec<ObjectEmbeddings>>> {
         self.check.session.stop.check()?;
         if self.wanted.is_empty() {
             return Ok(None);

@@ -23,6 +23,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::live::handle::CollectionHandle;
@@ -198,6 +199,16 @@ impl CheckGaps {
     }
 }
 
+/// Why the index check flushes and searches more tenants at a time than usual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SmallTenants {
+    /// They are a window (a group of activated tenants) that has more tenants than usual.
+    Activated,
+    /// Their server has a long round trip. Few objects may still be large, so no more tenants than usual are read at a
+    /// time.
+    Remote,
+}
+
 /// Checks that searches find the stored objects of one collection, and has missed objects indexed again. The tenants of
 /// all checked objects must be active.
 pub(crate) struct IndexCheck<'a> {
@@ -220,9 +231,10 @@ pub(crate) struct IndexCheck<'a> {
     /// The cached answer to whether the server has no indexing queue. Several checks of one collection may share the
     /// cache, so that only the first asks the server.
     pub no_queue: NoQueueAnswerCache,
-    /// True while the check works on a window (a group of activated tenants) that has more tenants than usual, because
-    /// those tenants are known to be small.
-    pub has_small_tenants: bool,
+    /// Set while nearly all tenants that the check works on are known to be small, so that it takes more at a time.
+    pub small_tenants: Option<SmallTenants>,
+    /// The turns to read whole objects, for [`SmallTenants::Remote`].
+    object_reads: Semaphore,
     /// The pairs of server address and index for which searches are refused or keep failing, and are no longer tried.
     given_up: Mutex<BTreeSet<(String, Index)>>,
     /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
@@ -255,7 +267,8 @@ impl<'a> IndexCheck<'a> {
             without_vector: Mutex::default(),
             probes: Mutex::default(),
             no_queue: NoQueueAnswerCache::default(),
-            has_small_tenants: false,
+            small_tenants: None,
+            object_reads: Semaphore::new(CONCURRENT_REQUESTS),
             given_up: Mutex::default(),
             gaps: Mutex::default(),
             duplicates: Mutex::default(),
@@ -529,7 +542,7 @@ impl<'a> IndexCheck<'a> {
     /// The number of tenants that the index check flushes or searches at the same time. It is higher if the tenants are
     /// known to be small.
     fn max_concurrent_tenants(&self) -> usize {
-        if self.has_small_tenants {
+        if self.small_tenants.is_some() {
             SMALL_TENANTS_AT_ONCE
         } else {
             CONCURRENT_REQUESTS

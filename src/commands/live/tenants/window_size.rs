@@ -5,7 +5,7 @@
 //!
 //! A window has eight tenants unless they are known to be small. No other module decides its size.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::model::Tenant;
@@ -18,6 +18,13 @@ pub(super) const MAX_WINDOW_TENANTS: usize = 64;
 /// [`TENANTS_PER_WINDOW`] tenants. An interruption then costs little of the job's work, and a job with few tenants
 /// keeps its windows small.
 const MIN_WINDOWS: usize = 16;
+
+/// True if no more of these `tenants` may be large than in one window. A tenant without a count may be large.
+pub(crate) fn are_nearly_all_small(tenants: &[Tenant], counts: &BTreeMap<Tenant, u64>) -> bool {
+    let may_be_large =
+        |tenant: &&Tenant| (counts.get(tenant)).is_none_or(|count| *count > SMALL_TENANT_OBJECTS);
+    tenants.iter().filter(may_be_large).count() <= TENANTS_PER_WINDOW
+}
 
 /// Decides how many inactive tenants of one collection may be active together (a window), from the tenants that are
 /// known to be small.
@@ -126,6 +133,22 @@ mod tests {
         size.mark_small_tenants(tenants.iter().zip(counts));
         let windows = size.divide_into_windows(tenants.iter(), |_| true);
         windows.iter().map(Vec::len).collect()
+    }
+
+    #[test]
+    fn at_most_eight_tenants_may_be_large_or_uncounted() {
+        let tenants = Vec::from_iter((0..40).map(|at| Tenant::named(&format!("t{at:02}"))));
+        for (large, uncounted, expected) in
+            [(8, 0, true), (9, 0, false), (4, 4, true), (4, 5, false)]
+        {
+            let counts = std::iter::repeat_n(201, large).chain(std::iter::repeat(200));
+            let counts = BTreeMap::from_iter(tenants[uncounted..].iter().cloned().zip(counts));
+            assert_eq!(
+                are_nearly_all_small(&tenants, &counts),
+                expected,
+                "{large} {uncounted}"
+            );
+        }
     }
 
     #[test]

@@ -9,8 +9,10 @@ use std::collections::BTreeSet;
 
 use crate::commands::compare::diff::Comparison;
 use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::live::indexes::SmallTenants;
 use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::commands::live::tenants::visits::WindowVisitor;
+use crate::commands::live::tenants::window_size::are_nearly_all_small;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::indexes::searchable::MakeSearchableStage;
 use crate::commands::receiver::indexes::written_keys::WrittenKeysToSearchFor;
@@ -185,7 +187,7 @@ impl MakeSearchableStage<'_> {
             && window
                 .iter()
                 .all(|it| target.inactive.is_created_by_job(it));
-        self.check.has_small_tenants = are_activated && window.len() > TENANTS_PER_WINDOW;
+        self.check.small_tenants = Box::pin(self.small_tenants_in(window, are_activated)).await;
         self.make_tenants_searchable(&tenants, is_flushed).await?;
         if does_all_checks && let Some(progress) = &self.counting {
             let counts = progress.count_and_record_objects(target, window).await?;
@@ -202,6 +204,26 @@ impl MakeSearchableStage<'_> {
                 .record_finished_window(window, self.done - done, gaps)?;
         }
         Ok(())
+    }
+
+    /// Why more of the tenants in `window` than usual may be flushed and searched at a time; `None` if they may not.
+    async fn small_tenants_in(
+        &self,
+        window: &[Tenant],
+        are_activated: bool,
+    ) -> Option<SmallTenants> {
+        if window.len() <= TENANTS_PER_WINDOW {
+            return None;
+        }
+        if are_activated {
+            return Some(SmallTenants::Activated);
+        }
+        let target = self.target;
+        let sizes = target
+            .client
+            .tenant_sizes_if_remote(&target.name, window)
+            .await;
+        are_nearly_all_small(window, &sizes).then_some(SmallTenants::Remote)
     }
 
     /// Makes sure that every replica has the written objects of these active tenants.
