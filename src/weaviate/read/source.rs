@@ -25,7 +25,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
-use small_tenants::PrefetchedTenantReplies;
+use small_tenants::{GroupPause, PrefetchedTenantReplies};
 
 /// A source that reads the objects of one collection from a server, page by page.
 pub struct CollectionSource {
@@ -52,6 +52,7 @@ pub struct CollectionSource {
     conversion: Option<Arc<dyn Convert>>,
     /// The maximum page size of the server, as far as it is known.
     cap: AtomicU32,
+    group_pause: Mutex<GroupPause>,
     /// The maximum number of objects in one request by ids, as far as it is known.
     most_ids: AtomicU32,
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
@@ -92,6 +93,7 @@ impl CollectionSource {
             stamps: StrayStamps::default(),
             conversion: None,
             cap: AtomicU32::new(u32::MAX),
+            group_pause: Mutex::default(),
             most_ids: AtomicU32::new(u32::MAX),
             read_aheads: Mutex::default(),
         }

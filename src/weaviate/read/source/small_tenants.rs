@@ -18,6 +18,30 @@ use crate::weaviate::read::source::{CollectionSource, ListingPurpose};
 const MAX_OVERSIZE: usize = 4;
 /// The size that a reply of a remote group may always have, in bytes.
 const MIN_REPLY_LIMIT_BYTES: usize = 64 << 10;
+/// The number of pages that are read without groups after the first remote group with too large a reply.
+const FIRST_PAUSE_PAGES: u32 = 8;
+
+/// Keeps remote groups from being dropped again and again, because the server sends most of a dropped group in vain.
+/// Each such group doubles the number of pages that are then read one tenant after the other.
+#[derive(Default)]
+pub(super) struct GroupPause {
+    length: u32,
+    pages_left: u32,
+}
+
+impl GroupPause {
+    fn begin(&mut self) {
+        self.length = self.length.saturating_mul(2).max(FIRST_PAUSE_PAGES);
+        self.pages_left = self.length;
+    }
+
+    /// Counts a page. True if it belongs to the pause.
+    fn takes_page(&mut self) -> bool {
+        let is_paused = self.pages_left > 0;
+        self.pages_left -= u32::from(is_paused);
+        is_paused
+    }
+}
 
 /// Why tenants are read as a group, which decides its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +146,7 @@ impl CollectionSource {
         if !counts.is_empty() {
             return Some(GroupRule::Activated);
         }
-        let is_grouped = self.client.has_high_latency();
+        let is_grouped = self.client.has_high_latency() && !self.group_pause.lock().takes_page();
         is_grouped.then_some(GroupRule::Remote)
     }
 
@@ -197,6 +221,7 @@ impl CollectionSource {
         for reply in replies.into_iter().flatten() {
             if rule == GroupRule::Remote && reply.is_too_large() {
                 early.has_large_objects = true;
+                self.group_pause.lock().begin();
                 break;
             }
             early.replies.push_back(reply);

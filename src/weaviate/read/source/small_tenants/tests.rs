@@ -209,6 +209,32 @@ async fn large_objects_in_small_tenants_make_no_page_larger_than_without_groups(
 }
 
 #[tokio::test]
+async fn large_objects_in_every_page_spoil_only_one_group() {
+    let scene = Scene::new(FAR, 12, 10).await;
+    let large = Vec::from_iter(scene.tenants.iter().skip(1).step_by(3).cloned());
+    scene.enlarge(&large, 20_000);
+
+    let source = scene.counted_source(ReadPlan::Rest);
+    let pages = all_pages(&source, Budget::of(1_000, 128 << 10)).await;
+    scene.assert_complete(&pages);
+    assert!(pages.len() >= 4, "{}", pages.len());
+    assert_eq!(scene.sandbox.count("GET", GROUPED), 12);
+}
+
+#[test]
+fn each_dropped_group_doubles_the_pause() {
+    let mut pause = super::GroupPause::default();
+    for expected in [0, 8, 16, 32] {
+        let mut paused = 0;
+        for _ in 0..100 {
+            paused += u32::from(pause.takes_page());
+        }
+        assert_eq!(paused, expected);
+        pause.begin();
+    }
+}
+
+#[tokio::test]
 async fn a_tenant_that_has_outgrown_its_count_is_read_whole_and_overfills_no_page() {
     for objects in [9, 13, 14, 15, 110] {
         let scene = Scene::new(FAR, 4, objects).await;
