@@ -18,6 +18,7 @@ const PLAIN: Setup = Setup {
     journal: "sled",
     has_checkpoint: false,
     types_state_dir: false,
+    is_far: false,
 };
 
 fn kill_after(counted: Counted, nth: u32) -> Strike {

@@ -46,6 +46,12 @@ fn every_history_keeps_the_promises() {
 
 #[test]
 #[ignore = "thorough"]
+fn every_history_on_a_remote_server_keeps_the_promises() {
+    assert_no_finding(Plan::remote, sample::size(1, 16));
+}
+
+#[test]
+#[ignore = "thorough"]
 fn no_night_has_a_false_alarm() {
     assert_no_finding(nights::plan, sample::size(2, 32));
 }

@@ -36,6 +36,8 @@ pub struct Setup {
     pub has_checkpoint: bool,
     /// True if the state folder is not the default one.
     pub types_state_dir: bool,
+    /// True if the servers have a long round trip, so that the program takes small tenants together.
+    pub is_far: bool,
 }
 
 /// Three nodes, each with a replica of every collection.
@@ -99,6 +101,25 @@ impl Plan {
     pub fn new(seed: u64) -> Self {
         let random = &mut Rng::with_seed(seed);
         let setup = Setup::random(random);
+        Plan::with_setup(seed, random, setup)
+    }
+
+    /// A history with tenants on remote servers. Its batches are large enough for groups of several tenants.
+    pub fn remote(seed: u64) -> Self {
+        let random = &mut Rng::with_seed(seed);
+        let setup = Setup {
+            has_tenants: true,
+            is_far: true,
+            ..Setup::random(random)
+        };
+        let mut plan = Plan::with_setup(seed, random, setup);
+        for step in &mut plan.steps {
+            step.batch_size *= 8;
+        }
+        plan
+    }
+
+    fn with_setup(seed: u64, random: &mut Rng, setup: Setup) -> Self {
         let mut step = |day| {
             let command = match day {
                 0 => Command::Backup(backup(random, &setup)),
@@ -163,6 +184,7 @@ impl Setup {
             journal: weighted(random, &[("sled", 2), ("file", 1)]),
             has_checkpoint,
             types_state_dir: random.u8(..4) == 0,
+            is_far: false,
         }
     }
 

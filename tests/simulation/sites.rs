@@ -71,6 +71,9 @@ impl Sites {
             application: Mutex::new(Application::start(setup, settings(), &store, seed)),
             listener: Arc::default(),
         };
+        if setup.is_far {
+            sites.servers().for_each(World::move_far_away);
+        }
         sites.forward_requests();
         sites.set_access("write");
         if setup.is_encrypted {

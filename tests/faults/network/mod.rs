@@ -13,6 +13,7 @@ mod downloads;
 mod elsewhere;
 mod ends;
 mod far;
+mod far_tenants;
 mod first_reset;
 mod gateways;
 mod grpc;

@@ -42,6 +42,10 @@ impl<'a> Shell<'a> {
         real: Option<&Connection>,
         gate: &Arc<impl Gate>,
     ) -> Self {
+        // The program takes the small tenants of a remote server together.
+        if draw.schema.has_tenants && draw.seed % 4 == 3 {
+            world.move_far_away();
+        }
         let sandbox = world.sandbox.connection();
         let connection = real.unwrap_or(&sandbox);
         let server = Server::new(draw, &connection.url);
