@@ -1,0 +1,256 @@
+#!/usr/bin/env python3
+"""Counts the round trips that each job waits for one after another, behind a relay that delays a real server.
+
+The shapes:
+  small       320 active tenants of ten objects
+  few         96 such tenants, so that all of them gain an object during `growing-backup`
+  medium      40 tenants of 300 objects
+  mixed       120 tenants of 0 to 3,000 objects
+  replicated  64 tenants of ten objects on three nodes
+  inactive    320 inactive tenants of ten objects
+  plain       6,400 objects without tenants
+  heavy       200 tenants of ten tiny objects, followed by 48 of ten objects of 500 kB; compare its memory
+
+Needs GNU time and a binary of Weaviate, and uses the 50 ports from --port on. The jobs `script` need weaviate-client.
+Everything listens on 127.0.0.1. Exits with 1 if a count is above its limit, or a result differs from its source.
+"""
+
+import argparse
+import hashlib
+import importlib
+import json
+import os
+import random
+import subprocess
+import sys
+import tempfile
+import time
+import uuid
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from link_bench.chain import ChainLink
+from link_bench.relay import background
+from many import HOST
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/scripts"))
+servers = importlib.import_module("cluster")
+
+SOURCE, TARGET = "Source", "Target"
+GROWING_TENANTS = 96
+LARGE_OBJECT_BYTES = 500_000
+
+
+@dataclass
+class Shape:
+    """`counts` has the number of objects in each tenant. The last `heavy_tenants` have large objects."""
+
+    counts: Sequence[int]
+    has_tenants: bool = True
+    is_active: bool = True
+    replicas: int = 1
+    heavy_tenants: int = 0
+
+    def tenants(self) -> list[str]:
+        return [f"tenant-{number:04}" for number in range(len(self.counts))] if self.has_tenants else [""]
+
+    def schema(self, name: str) -> dict[str, object]:
+        text = {"name": "text", "dataType": ["text"], "indexFilterable": False, "indexSearchable": False}
+        return {
+            "class": name,
+            "vectorizer": "none",
+            "multiTenancyConfig": {"enabled": self.has_tenants},
+            "replicationConfig": {"factor": self.replicas},
+            "properties": [text, {"name": "number", "dataType": ["int"]}],
+        }
+
+
+SHAPES = {
+    "small": Shape([10] * 320),
+    "few": Shape([10] * GROWING_TENANTS),
+    "medium": Shape([300] * 40),
+    "mixed": Shape([(0, 3, 10, 10, 30, 10, 100, 5, 300, 20)[at % 10] if at % 40 != 17 else 3000 for at in range(120)]),
+    "replicated": Shape([10] * 64, replicas=3),
+    "inactive": Shape([10] * 320, is_active=False),
+    "plain": Shape([6400], has_tenants=False),
+    "heavy": Shape([10] * 248, heavy_tenants=48),
+}
+
+RESTORE = f"col restore --from archive --latest {SOURCE} --name {TARGET}"
+JOBS = {
+    "backup": f"col backup {SOURCE} -o backups",
+    "verified-backup": f"col backup {SOURCE} -o backups --verify",
+    "restore": RESTORE,
+    "verified-restore": f"{RESTORE} --verify",
+    "merge": f"{RESTORE} --merge --on-conflict skip --force",
+    "replace": f"{RESTORE} --replace --force",
+    "check": f"col check {SOURCE}",
+    "copy": f"col copy {SOURCE} {TARGET}",
+    "clear": f"col clear {TARGET} --where number=0 --force",
+    "growing-backup": f"col backup {TARGET} -o backups",
+}
+# The most round trips that a job may take, by shape.
+LIMITS = {
+    "small": {"backup": 80, "verified-backup": 160, "verified-restore": 290, "merge": 360, "replace": 430, "check": 170, "copy": 260, "clear": 370},
+    "few": {"growing-backup": 110},
+}
+NEED_A_TARGET = {"merge", "replace", "clear", "growing-backup"}
+
+
+def new_object(name: str, tenant: str, number: int, text: str = "some words") -> dict[str, object]:
+    vector = [random.randrange(64) / 8 + 1 for _ in range(16)]
+    properties = {"text": text, "number": number}
+    return {"class": name, "id": str(uuid.uuid4()), "tenant": tenant, "properties": properties, "vector": vector}
+
+
+@dataclass
+class Site:
+    """A server with a source of one shape, and a folder for the jobs."""
+
+    options: argparse.Namespace
+    shape: Shape
+    port: int
+    folder: Path
+
+    def write(self, objects: Sequence[dict[str, object]]) -> None:
+        reply = servers.must(self.port, "POST", "batch/objects?consistency_level=ALL", {"objects": objects})
+        if failed := [it["result"] for it in reply if "errors" in it["result"]]:
+            sys.exit(f"an object was refused: {failed[0]}")
+
+    def set_states(self, name: str, status: str) -> None:
+        names = self.shape.tenants()
+        for start in range(0, len(names), 100):
+            states = [{"name": it, "activityStatus": status} for it in names[start : start + 100]]
+            servers.must(self.port, "PUT", f"schema/{name}/tenants", states)
+
+    def fill_source(self) -> None:
+        shape = self.shape
+        servers.must(self.port, "POST", "schema", shape.schema(SOURCE))
+        for at, (tenant, count) in enumerate(zip(shape.tenants(), shape.counts, strict=True)):
+            if tenant:
+                servers.must(self.port, "POST", f"schema/{SOURCE}/tenants", [{"name": tenant}])
+            is_heavy = at >= len(shape.counts) - shape.heavy_tenants
+            texts = (random.randbytes(LARGE_OBJECT_BYTES // 2 if is_heavy else 5).hex() for _ in range(count))
+            if objects := [new_object(SOURCE, tenant, number, text) for number, text in enumerate(texts)]:
+                self.write(objects)
+        if not shape.is_active:
+            self.set_states(SOURCE, "COLD")
+
+    def listed(self, name: str) -> Iterator[tuple[int, str]]:
+        """The property `number` and a digest of each object, without the program."""
+        if not self.shape.is_active:
+            self.set_states(name, "HOT")
+        for tenant in self.shape.tenants():
+            path = f"objects?class={name}&limit=10000&include=vector&after=" + (tenant and f"&tenant={tenant}")
+            for it in servers.must(self.port, "GET", path)["objects"]:
+                text = json.dumps([tenant, it["id"], it["properties"], it["vector"]], sort_keys=True)
+                yield it["properties"]["number"], hashlib.sha256(text.encode()).hexdigest()
+        if not self.shape.is_active:
+            self.set_states(name, "COLD")
+
+    def run(self, ports: Sequence[int], words: str) -> float:
+        """Runs the program, and returns its peak memory in MB."""
+        variables = {
+            "HOME": str(self.folder),
+            "WEAVIATE_URL": f"http://{HOST}:{ports[0]}",
+            "WEAVIATE_GRPC_URL": f"http://{HOST}:{ports[1]}",
+            "PATH": os.environ["PATH"],
+        }
+        if not self.shape.is_active and " restore " not in words:
+            words += " --activate-tenants"
+        command = ["time", "-o", "usage", "-f", "%M", str(self.options.program.resolve()), *words.split(), "-q"]
+        if code := subprocess.run(command, cwd=self.folder, env=variables, stdout=subprocess.DEVNULL, check=False).returncode:
+            sys.exit(f"`{words}` has exited with {code}")
+        return int((self.folder / "usage").read_text()) / 1024
+
+    def run_directly(self, words: str) -> None:
+        self.run([self.port, self.port + 1], words)
+
+    def measure(self, name: str, work: Callable[[Sequence[int], ChainLink], float | None], most: int | None = None) -> bool:
+        """Does the work behind the relay, prints its figures, and returns whether it has kept to `most` round trips."""
+        with closing(ChainLink(self.options.round_trip / 1000)) as link:
+            began = time.monotonic()
+            megabytes = work([link.to(self.port), link.to(self.port + 1)], link)
+            seconds, count = time.monotonic() - began, link.client.value
+        memory = f", {megabytes:.0f} MB" if megabytes else ""
+        limit = f" (at most {most})" if most else ""
+        print(f"  {name}: {count} round trips{limit}, {seconds:.1f} s{memory}", flush=True)
+        return most is None or count <= most
+
+    def grow(self, link: ChainLink) -> None:
+        """Gives some tenants of the target one more object each, spread over the round trips after a backup's counts."""
+        for at, tenant in enumerate(random.sample(self.shape.tenants(), min(GROWING_TENANTS, len(self.shape.counts)))):
+            while link.client.value < 15 + at // 4 and not link.is_over.wait(0.005):
+                pass
+            self.write([new_object(TARGET, tenant, -1)])
+
+    def measure_job(self, job: str, source: Sequence[tuple[int, str]], most: int | None) -> bool:
+        words = JOBS[job]
+        has_target = servers.call(self.port, "GET", f"schema/{TARGET}")[0] == 200
+        if job in NEED_A_TARGET and not has_target:
+            self.run_directly(RESTORE)
+        elif job not in NEED_A_TARGET and TARGET in words:
+            servers.must(self.port, "DELETE", f"schema/{TARGET}")
+
+        def work(ports: Sequence[int], link: ChainLink) -> float:
+            writer = background(self.grow, link) if job == "growing-backup" else None
+            megabytes = self.run(ports, words)
+            if writer:
+                link.is_over.set()
+                writer.join()
+            return megabytes
+
+        is_kept = self.measure(job, work, most)
+        expected = [(number, digest) for number, digest in source if job != "clear" or number != 0]
+        if TARGET in words and job != "growing-backup" and list(self.listed(TARGET)) != expected:
+            sys.exit(f"after `{words}`, the target has other objects")
+        if job in ("clear", "growing-backup"):
+            servers.must(self.port, "DELETE", f"schema/{TARGET}")
+        return is_kept
+
+    def measure_script(self) -> None:
+        plain = importlib.import_module("plain_tenants")
+        file = self.folder / "tenants.jsonl"
+
+        def read(ports: Sequence[int], _: ChainLink) -> None:
+            plain.read(ports, SOURCE, file)
+
+        servers.must(self.port, "DELETE", f"schema/{TARGET}")
+        self.measure("script, reading", read)
+        self.measure("script, writing", lambda ports, _: plain.write(ports, self.shape.schema(TARGET), file))
+
+
+def measure_shape(options: argparse.Namespace, name: str) -> bool:
+    print(name, flush=True)
+    shape = SHAPES[name]
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = servers.Cluster(options.server.resolve(), folder, options.port, False)
+        cluster.nodes = cluster.nodes[: shape.replicas]
+        with cluster:
+            site = Site(options, shape, cluster.port(1), Path(folder))
+            site.fill_source()
+            source = list(site.listed(SOURCE))
+            site.run_directly(f"col backup {SOURCE} -o archive")
+            results = [site.measure_job(job, source, LIMITS.get(name, {}).get(job)) for job in options.jobs if job != "script"]
+            if "script" in options.jobs and shape.has_tenants:
+                site.measure_script()
+    return all(results)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--program", required=True, type=Path, help="any build gives the same counts")
+    parser.add_argument("--server", required=True, type=Path, help="the path of a binary of Weaviate")
+    parser.add_argument("--port", type=int, default=21000)
+    parser.add_argument("--round-trip", type=float, default=100, help="in milliseconds")
+    parser.add_argument("--shapes", nargs="+", choices=SHAPES, default=list(LIMITS))
+    parser.add_argument("--jobs", nargs="+", choices=[*JOBS, "script"], default=[*JOBS, "script"])
+    options = parser.parse_args()
+    results = [measure_shape(options, name) for name in options.shapes]
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
