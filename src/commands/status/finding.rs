@@ -35,6 +35,9 @@ pub(crate) struct Finding {
     /// True if the remedy is for a later occasion, and so is no fix for this finding.
     #[serde(skip)]
     pub is_remedy_for_later: bool,
+    /// True for a loss whose repair has no command, so that no remedy of another loss may lead to a backup.
+    #[serde(skip)]
+    pub postpones_backups: bool,
     pub message: String,
     /// The names of the collections or aliases that the finding is about.
     pub collections: Vec<String>,
@@ -57,6 +60,7 @@ impl Finding {
             is_always_shown: false,
             ends_job: false,
             is_remedy_for_later: false,
+            postpones_backups: false,
             message: message.into(),
             collections: Vec::new(),
             remedy: None,

@@ -1,15 +1,15 @@
-//! Says why a merge that `status` suggests has `--force-schema`.
+//! Says why `status` suggests a merge with `--force-schema`, or no merge at all.
 //!
-//! Such a merge keeps the schema that the collection has on the server, and still ends "verified". After a deletion, that
-//! is often a schema which the server has guessed. The way back to the archived one deletes the collection, so `status`
-//! prints no command for it, and points to the runbook.
+//! Such a merge keeps the schema that the collection has on the server. After a deletion, that is often a schema which
+//! the server has guessed. The merge then fails, or ends "verified" although searches give other results. The way back
+//! to the archived schema deletes the collection, so `status` prints no command for it, and points to the runbook.
 
 use std::collections::BTreeMap;
 
 use super::context::StatusContext;
-use super::finding::join_first_few_names;
+use super::finding::{Finding, join_first_few_names};
 use crate::commands::inventory::points::TenantRestore;
-use crate::commands::receiver::SchemaChanges;
+use crate::commands::receiver::{SchemaChanges, VectorPatch};
 use crate::model::Definition;
 
 /// The section of the manual that brings back the archived schema.
@@ -18,7 +18,80 @@ const RUNBOOK_SECTION: &str = "docs/howto/runbook.md#one-collection-was-deleted"
 /// The greatest number of collections whose differences one remedy lists.
 const MAX_DESCRIBED_COLLECTIONS: usize = 3;
 
-impl StatusContext<'_> {
+/// The serious differences between archived schemas and those that a merge would keep. They rule that merge out.
+pub(super) struct SchemaConflict<'a>(BTreeMap<&'a str, Vec<String>>);
+
+impl SchemaConflict<'_> {
+    /// What to do in the place of the merge. The text has no command.
+    pub fn remedy(&self) -> String {
+        format!(
+            "follow {RUNBOOK_SECTION}, because a merge would keep the new schema; {}",
+            describe_changed_schemas(&self.0, "archived")
+        )
+    }
+
+    /// The problem of a loss that only the runbook repairs. It offers no way to accept the loss, because that would be
+    /// its only command.
+    pub fn problem(&self, message: String, collections: &[&str]) -> Finding {
+        Finding {
+            postpones_backups: true,
+            ..Finding::problem("shrunk", message, self.remedy()).with_collections(collections)
+        }
+    }
+
+    /// Why the `newest` archives are not restored, and where the runbook says how to add their objects.
+    pub fn explain_older_archives(&self, newest: &[&str]) -> String {
+        format!(
+            "only if the new schema is intended, restore {} instead; otherwise, to add what was written later, follow \
+             step 4 of {RUNBOOK_SECTION}; in the newest archive, {}",
+            join_first_few_names(newest),
+            describe_changed_schemas(&self.0, "earlier")
+        )
+    }
+}
+
+impl<'a> StatusContext<'a> {
+    /// The conflict between the archives at the indexes `places` and their collections on the server, if there is one.
+    /// The `patch` of the merge may resolve it. A schema that is unknown causes none.
+    pub fn conflict_with_live_schemas(
+        &self,
+        places: impl IntoIterator<Item = usize>,
+        patch: Option<&VectorPatch>,
+    ) -> Option<SchemaConflict<'a>> {
+        self.find_conflict(places, |place| {
+            let live = self.server?.schemas.get(self.collection_at(place))?;
+            let archived = self.archived_schema(place).ok()?;
+            match patch {
+                Some(patch) => SchemaChanges::despite_patch(&archived, live, patch).ok(),
+                None => SchemaChanges::between(&archived, live).ok(),
+            }
+        })
+    }
+
+    /// The conflict between the archives at the indexes `places`, whose collections the server lacks, and the newest
+    /// archives of those collections, if there is one.
+    pub fn conflict_with_newest_archives(&self, places: &[usize]) -> Option<SchemaConflict<'a>> {
+        self.find_conflict(places.iter().copied(), |place| {
+            self.schema_changes_since(place).ok()
+        })
+    }
+
+    fn find_conflict(
+        &self,
+        places: impl IntoIterator<Item = usize>,
+        changes_of: impl Fn(usize) -> Option<SchemaChanges>,
+    ) -> Option<SchemaConflict<'a>> {
+        let mut serious = BTreeMap::new();
+        for place in places {
+            if let Some(changes) = changes_of(place)
+                && !changes.serious.is_empty()
+            {
+                serious.insert(self.collection_at(place), changes.serious);
+            }
+        }
+        (!serious.is_empty()).then_some(SchemaConflict(serious))
+    }
+
     /// Says why a merge of the archives at the indexes `places` has `--force-schema`. The text ends a remedy.
     pub fn explain_forced_schema(&self, places: impl IntoIterator<Item = usize>) -> String {
         let mut serious = BTreeMap::new();
@@ -44,14 +117,14 @@ impl StatusContext<'_> {
             format!(
                 "--force-schema is there because {}; the merge keeps the new schema, so searches may \
                  give other results; for the way back to the archived one, read {RUNBOOK_SECTION} first",
-                describe_changed_schemas(&serious)
+                describe_changed_schemas(&serious, "archived")
             )
         } else if let Some((name, why)) = unknown.first_key_value() {
             format!("--force-schema is there because the schema of `{name}` may differ: {why}")
         } else if !minor.is_empty() {
             format!(
                 "--force-schema is there because {}",
-                describe_changed_schemas(&minor)
+                describe_changed_schemas(&minor, "archived")
             )
         } else {
             "--force-schema is a precaution, in case the schema differs by then or in an older archive"
@@ -101,12 +174,13 @@ impl StatusContext<'_> {
     }
 }
 
-/// Lists the `changes` in the schemas of the first few collections, and names the other collections.
-fn describe_changed_schemas(changes: &BTreeMap<&str, Vec<String>>) -> String {
+/// Lists the `changes` in the schemas of the first few collections, and names the other collections. `other`
+/// is the adjective for the schemas that they were compared with.
+fn describe_changed_schemas(changes: &BTreeMap<&str, Vec<String>>, other: &str) -> String {
     let described = changes.iter().take(MAX_DESCRIBED_COLLECTIONS);
     let mut parts = Vec::from_iter(described.map(|(name, phrases)| {
         format!(
-            "the schema of `{name}` differs from the archived one: {}",
+            "the schema of `{name}` differs from the {other} one: {}",
             phrases.join(", ")
         )
     }));

@@ -105,7 +105,10 @@ impl StatusContext<'_> {
                  since",
                 entry.file
             );
-            let merge = self.merge_command_for_archive(place);
+            let merge = match self.merge_for_loss(place) {
+                Ok(merge) => merge,
+                Err(conflict) => return conflict.problem(message, &[name]),
+            };
             let accept = accept_loss_command(storage, [entry]);
             let remedy = format!(
                 "{} adds the archived objects; or, to do without them, run `{accept}`",

@@ -124,7 +124,10 @@ impl StatusContext<'_> {
                 let is_listed = |it: &ServerState| it.tenants.contains_key(&entry.collection);
                 entry.has_left_out_tenants() || self.server.is_some_and(is_listed)
             });
-            let merge = self.merge_command_for_archive(loss.before);
+            let merge = match self.merge_for_loss(loss.before) {
+                Ok(merge) => merge,
+                Err(conflict) => return conflict.problem(message, &[name]),
+            };
             explanation = merge.explanation;
             loss.merge_or_accept_remedy(&merge.commands, accept, has_tenants)
         };
@@ -135,12 +138,14 @@ impl StatusContext<'_> {
 }
 
 /// Removes the backup command from the remedies of all findings in `losses` that advise a backup, except from the last
-/// one. An earlier backup would save the collections that the other remedies have not repaired yet.
+/// one. An earlier backup would save the collections that the other remedies have not repaired yet. If the runbook must
+/// repair one of the losses, it has the only backup.
 pub(super) fn keep_only_last_backup_advice(losses: &mut [Finding]) {
+    let kept = usize::from(!losses.iter().any(|it| it.postpones_backups));
     let advising = losses
         .iter_mut()
         .filter(|it| it.remedy_without_backup.is_some());
-    for finding in advising.rev().skip(1) {
+    for finding in advising.rev().skip(kept) {
         finding.remedy = finding.remedy_without_backup.take();
     }
 }

@@ -1,9 +1,12 @@
 //! Builds the merge that `status` suggests after a loss of objects.
 //!
 //! A reference can be written only if its target's tenant exists. So collections that refer to each other, and that
-//! have all lost something, return with one command.
+//! have all lost something, return with one command. If the schema of one of them has changed seriously, there is no
+//! such command; `forced_schema` says why.
 
 use super::context::StatusContext;
+use super::finding::join_first_few_names;
+use super::forced_schema::SchemaConflict;
 use super::recovery::format_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
 use crate::commands::receiver::VectorPatch;
@@ -15,15 +18,101 @@ use crate::weaviate::definitions_match;
 pub(super) struct SuggestedRestore {
     /// The commands, each between backticks.
     pub commands: String,
-    /// Why a command has `--force-schema`, if one has. The remedy must end with this text.
+    /// Why a command has `--force-schema`, or why a collection has no command. The remedy must end with this text.
     pub explanation: Option<String>,
 }
 
 impl StatusContext<'_> {
+    /// The `col restore --merge` command that brings back the objects which a collection has lost after the archive at
+    /// index `place`, or the conflict that rules it out.
+    pub fn merge_for_loss(&self, place: usize) -> Result<SuggestedRestore, SchemaConflict<'_>> {
+        match self.conflict_of_merge(place, Some(self.collection_at(place))) {
+            Some(conflict) => Err(conflict),
+            None => Ok(self.merge_command_for_archive(place)),
+        }
+    }
+
+    /// The conflict that rules out the merge of the archive at index `place`, if there is one. It can be in the `emptied`
+    /// collection, or in any other that has lost half of its objects. A collection that lacks only tenants causes none.
+    pub fn conflict_of_merge(
+        &self,
+        place: usize,
+        emptied: Option<&str>,
+    ) -> Option<SchemaConflict<'_>> {
+        let mut places = self.archives_of_merge(place);
+        let patch = self.common_vector_patch(&places);
+        places.retain(|at| {
+            let name = self.collection_at(*at);
+            emptied == Some(name) || self.last_archive_before_loss(name).is_some()
+        });
+        self.conflict_with_live_schemas(places, patch.as_ref())
+    }
+
     /// The `col restore --merge` command that adds the objects of the archive at index `place` and
-    /// of its restore point to the existing collection.
+    /// of its restore point to the existing collection. The caller has looked for a conflict.
     pub fn merge_command_for_archive(&self, place: usize) -> SuggestedRestore {
         let places = self.archives_of_merge(place);
+        let has_same_schemas = places
+            .iter()
+            .all(|at| self.live_schema_matches_archive(self.catalog_entry_at(*at)));
+        let patch = self.common_vector_patch(&places);
+        let file = patch.as_ref().map(VectorPatch::file_name);
+
+        let mut flags = vec![Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
+        flags.extend(file.map(|it| Flag::Repeated("schema-patch".into(), it)));
+        flags.extend((!has_same_schemas).then_some(Flag::ForceSchema));
+        let merge = self.restore_command_for_archives(&places, flags);
+        SuggestedRestore {
+            commands: match patch {
+                Some(patch) => format!("{} and {merge}", patch.write_command()),
+                None => merge,
+            },
+            explanation: (!has_same_schemas).then(|| self.explain_forced_schema(places)),
+        }
+    }
+
+    /// The restore that creates a missing collection from the archive at index `place`, the last one before its loss,
+    /// together with the missing collections that are linked with it. `None` unless their newest archives would create
+    /// a seriously changed schema, which a merge then keeps.
+    pub fn restore_of_earlier_schema(&self, place: usize) -> Option<SuggestedRestore> {
+        let server = self.server?;
+        let mut missing = self.archives_of_merge(place);
+        missing.retain(|at| !server.has_collection_or_alias(self.collection_at(*at)));
+        let conflict = self.conflict_with_newest_archives(&missing)?;
+        let mut flags = vec![Flag::Verify];
+        // The finding of each collection has this command, so it must be safe to repeat.
+        flags.extend((missing.len() > 1).then_some(Flag::Resume));
+        let newest_file = |at: &usize| {
+            let newest = self
+                .choice
+                .collections
+                .get(self.collection_at(*at))?
+                .newest?;
+            Some(self.catalog_entry_at(newest).file.as_str())
+        };
+        let newest = Vec::from_iter(missing.iter().filter_map(newest_file));
+        Some(SuggestedRestore {
+            commands: self.restore_command_for_archives(&missing, flags),
+            explanation: Some(conflict.explain_older_archives(&newest)),
+        })
+    }
+
+    /// The index of the last archive before the loss of each missing collection that needs
+    /// [`Self::restore_of_earlier_schema`], with that restore.
+    pub fn restores_of_earlier_schemas(&self) -> Vec<(usize, SuggestedRestore)> {
+        let is_missing = |name: &str| {
+            self.server
+                .is_some_and(|it| !it.has_collection_or_alias(name))
+        };
+        let names = self.choice.collections.keys().filter(|it| is_missing(it));
+        names
+            .filter_map(|name| self.last_archive_before_loss(name))
+            .filter_map(|place| Some((place, self.restore_of_earlier_schema(place)?)))
+            .collect()
+    }
+
+    /// The `col restore` command, between backticks, for the archives at the indexes `places` and their restore points.
+    fn restore_command_for_archives(&self, places: &[usize], flags: Vec<Flag>) -> String {
         let mut entries = Vec::from_iter(places.iter().map(|at| self.catalog_entry_at(*at)));
         entries.sort_by_key(|it| &it.collection);
         let restore = match entries[..] {
@@ -36,30 +125,12 @@ impl StatusContext<'_> {
                 )])
                 .with(entries.iter().map(|it| Flag::UseArchive(it.file.clone()))),
         };
-        let has_same_schemas = entries
-            .iter()
-            .all(|it| self.live_schema_matches_archive(it));
-        // One patch applies to all collections of the command.
-        let mut patches = entries.iter().map(|it| self.vector_patch(it));
-        let first = (!has_same_schemas).then(|| patches.next()?).flatten();
-        let patch = first.filter(|first| patches.all(|it| it.as_ref() == Some(first)));
-        let file = patch.as_ref().map(VectorPatch::file_name);
         let names = entries.iter().map(|it| it.collection.as_str());
-        let merge = restore
-            .with([Flag::Merge, Flag::on_conflict("newer"), Flag::Verify])
-            .with(file.map(|it| Flag::Repeated("schema-patch".into(), it)))
-            .with((!has_same_schemas).then_some(Flag::ForceSchema))
+        let restore = restore
+            .with(flags)
             .with(self.recovery.revectorize_flag_if_needed(names))
             .with(self.request.remedy_flags.from.clone());
-
-        let merge = format_with_decryption_hint(&merge, self.choice, places.iter().copied());
-        SuggestedRestore {
-            commands: match patch {
-                Some(patch) => format!("{} and {merge}", patch.write_command()),
-                None => merge,
-            },
-            explanation: (!has_same_schemas).then(|| self.explain_forced_schema(places)),
-        }
+        format_with_decryption_hint(&restore, self.choice, places.iter().copied())
     }
 
     /// The indexes of the archives that the merge for a loss after the archive at index `place` restores.
@@ -81,34 +152,69 @@ impl StatusContext<'_> {
     }
 
     /// The commands that bring back the collections with these `names`, which the server lacks. A
-    /// missing collection that is tied by references to a shrunk one is restored by the merge command of the shrunk
-    /// one.
-    pub fn commands_to_restore_missing(&self, names: &[&str]) -> SuggestedRestore {
+    /// missing collection that is tied by references to a shrunk one is restored by the command for the shrunk
+    /// one. Fails if a conflict rules out that merge, and no other command is left.
+    pub fn commands_to_restore_missing(
+        &self,
+        names: &[&str],
+    ) -> Result<SuggestedRestore, SchemaConflict<'_>> {
         let mut alone = names.to_vec();
         let mut forced = Vec::new();
         let mut commands = Vec::new();
+        let mut waiting = Vec::new();
+        let mut first_conflict = None;
         let present = self.server.iter().flat_map(|it| &it.collections);
         for place in present.filter_map(|it| self.last_archive_before_loss(it)) {
-            let merged = self.archives_to_merge_together(place);
-            let is_merged = |name: &mut &str| {
-                let mut entries = merged.iter().map(|at| self.catalog_entry_at(*at));
-                entries.any(|it| it.collection == *name)
-            };
-            if alone.extract_if(.., is_merged).count() > 0 {
-                let merge = self.merge_command_for_archive(place);
-                if merge.explanation.is_some() {
-                    forced.extend(self.archives_of_merge(place));
+            let linked = self.take_collections_of_merge(&mut alone, place);
+            if linked.is_empty() {
+                continue;
+            }
+            match self.merge_for_loss(place) {
+                Ok(merge) => {
+                    if merge.explanation.is_some() {
+                        forced.extend(self.archives_of_merge(place));
+                    }
+                    commands.push(merge.commands);
                 }
-                commands.push(merge.commands);
+                Err(conflict) => {
+                    waiting.extend(linked);
+                    first_conflict.get_or_insert(conflict);
+                }
+            }
+        }
+        for (place, restore) in self.restores_of_earlier_schemas() {
+            if !self.take_collections_of_merge(&mut alone, place).is_empty() {
+                commands.push(restore.commands);
             }
         }
         if !alone.is_empty() {
             commands.push(self.recovery.suggested_restore_command_for(&alone));
         }
-        SuggestedRestore {
-            commands: commands.join(" and "),
-            explanation: (!forced.is_empty()).then(|| self.explain_forced_schema(forced)),
+
+        let mut reasons =
+            Vec::from_iter((!forced.is_empty()).then(|| self.explain_forced_schema(forced)));
+        if let Some(conflict) = first_conflict {
+            if commands.is_empty() {
+                return Err(conflict);
+            }
+            let names = join_first_few_names(&waiting);
+            reasons.push(format!("for {names}, first {}", conflict.remedy()));
         }
+        Ok(SuggestedRestore {
+            commands: commands.join(" and "),
+            explanation: (!reasons.is_empty()).then(|| reasons.join("; ")),
+        })
+    }
+
+    /// Takes those collections out of `names` that return together with the archive at index `place`.
+    fn take_collections_of_merge<'n>(
+        &self,
+        names: &mut Vec<&'n str>,
+        place: usize,
+    ) -> Vec<&'n str> {
+        let merged = self.archives_to_merge_together(place);
+        let is_merged = |name: &mut &str| merged.iter().any(|at| self.collection_at(*at) == *name);
+        names.extract_if(.., is_merged).collect()
     }
 
     /// The indexes of the archives that one merge must restore together: `place`, followed by an archive for each
@@ -212,6 +318,17 @@ impl StatusContext<'_> {
                 && is_half_or_more_lost(read(same_run), read(newest))
         });
         (may_be_halved || !self.vanished_archived_tenants(same_run).is_empty()).then_some(same_run)
+    }
+
+    /// The patch that each of the archives at the indexes `places` needs. One patch applies to all collections of a
+    /// command, so there is none if they need different ones.
+    fn common_vector_patch(&self, places: &[usize]) -> Option<VectorPatch> {
+        let entries = places.iter().map(|at| self.catalog_entry_at(*at));
+        let mut patches = entries.map(|it| self.vector_patch(it));
+        let first = patches.next()??;
+        patches
+            .all(|it| it.as_ref() == Some(&first))
+            .then_some(first)
     }
 
     /// The patch for an archive `entry` with an unnamed vector, if its collection on the server has a named one instead.

@@ -4,7 +4,10 @@ use elysiactl::sandbox::{Activity, sample_definition, sample_id};
 use serde_json::{Value, json};
 use support::program::{Exit, Moment, World};
 
-use super::shop::{column, follow, lines, plain, problems, saved, tenanted, write_profiles};
+use super::shop::{
+    archives, column, contents, fix, follow, lines, plain, problems, saved, tenanted,
+    write_profiles,
+};
 
 const RUNBOOK: &str = "docs/howto/runbook.md#one-collection-was-deleted";
 
@@ -83,35 +86,202 @@ fn remedy_of_note(world: &World, topic: &str) -> String {
 }
 
 #[test]
-fn status_names_what_a_merge_would_keep_of_a_guessed_schema() {
-    for (vector, distance) in [
-        (
-            None,
-            "the vector is `default` instead of unnamed, the distance is `cosine` instead of `dot`",
-        ),
-        (
-            Some("default"),
-            "the distance of `default` is `cosine` instead of `dot`",
-        ),
+fn status_names_the_differences_of_a_guessed_schema_and_prints_no_command() {
+    for (vector, start) in [
+        (None, "the vector is `default` instead of unnamed"),
+        (Some("default"), "the tokenization"),
     ] {
         let world = guessed_catalogue(vector);
         let check = || {
             let remedy = column(&problems(&world), "remedy");
             for words in [
-                distance,
+                &format!("differs from the archived one: {start}"),
+                "the distance of `default` is `cosine` instead of `dot`",
                 "the type of `stock` is `number` instead of `int`",
                 "the tokenization of `sku` is `word` instead of `field`",
-                "the merge keeps the new schema",
+                "a merge would keep the new schema",
                 RUNBOOK,
             ] {
                 assert!(remedy.contains(words), "{words}: {remedy}");
             }
-            assert!(!remedy.contains("col clear") && !remedy.contains("col rm"));
+            assert!(!remedy.contains("elysiactl"), "{remedy}");
         };
         check();
         world.run("col backup").succeeds();
         check();
     }
+}
+
+/// Requires that the fixes of all problems name this `difference` and the runbook, and have no command.
+#[track_caller]
+fn assert_only_runbook(world: &World, difference: &str) {
+    let remedy = column(&problems(world), "remedy");
+    assert!(
+        remedy.contains(difference) && remedy.contains(RUNBOOK) && !remedy.contains("elysiactl"),
+        "{remedy}"
+    );
+}
+
+#[test]
+fn a_guessed_schema_gets_no_command_when_the_collection_has_its_size_again() {
+    let world = guessed_catalogue(Some("default"));
+    world.run("col backup").succeeds();
+    (0..4).for_each(|nth| write_product(&world, nth, "again"));
+    assert!(column(&problems(&world), "message").contains("has its size again"));
+    assert_only_runbook(&world, "the type of `stock`");
+    let earlier = &archives(&world, "Product")[0];
+    assert_only_runbook(&world, earlier.rsplit('/').next().unwrap());
+}
+
+#[test]
+fn a_collection_that_has_lost_its_multi_tenancy_gets_no_merge() {
+    let world = saved(tenanted(&["a", "b"]), "");
+    send(&world, "DELETE", "schema/Doc", &Value::Null);
+    world.store().fill("Doc", 1, 4, 1);
+    assert_only_runbook(&world, "it lacks multi-tenancy");
+}
+
+#[test]
+fn collections_that_are_linked_with_a_guessed_one_wait_for_it() {
+    let world = guessed_catalogue(Some("default"));
+    world.run("col clear Review --force").succeeds();
+    assert_eq!(problems(&world).len(), 2);
+    assert_only_runbook(&world, "the schema of `Product`");
+
+    send(&world, "DELETE", "schema/Review", &Value::Null);
+    let said = world.run("status").exits(Exit::Difference);
+    said.assert_has("not on the server: Review");
+    assert!(!said.has("--merge"), "{said:#?}");
+}
+
+#[test]
+fn the_fix_of_another_loss_leads_to_no_backup_of_a_guessed_schema() {
+    let world = guessed_catalogue(Some("default"));
+    world.run("col clear Other --force").succeeds();
+    let remedy = column(&problems(&world), "remedy");
+    assert!(
+        remedy.contains("a backup once the other losses are solved")
+            && !remedy.contains("col backup"),
+        "{remedy}"
+    );
+    fix(&world, "--force");
+    assert_eq!(world.store().count("Other"), 10);
+}
+
+#[test]
+fn a_wiped_server_gets_no_restore_that_refuses_a_changed_schema() {
+    let world = saved(plain(&["Note", "Other"]), "");
+    for name in ["Note", "Other"] {
+        send(&world, "DELETE", &format!("schema/{name}"), &Value::Null);
+    }
+    let mut schema = sample_definition("Note");
+    schema["vectorIndexConfig"] = json!({"distance": "dot"});
+    world.store().create(&schema).unwrap();
+    fix(&world, "");
+    assert_eq!(world.store().count("Other"), 10);
+    assert_only_runbook(&world, "the distance is `dot`");
+}
+
+#[test]
+fn a_guessed_schema_that_a_backup_has_saved_is_not_restored() {
+    let world = catalogue(Some("default"));
+    let schema = world.store().definition("Product");
+    delete_and_save_guessed_product(&world, &["Product"]);
+
+    let remedy = column(&problems(&world), "remedy");
+    let earlier = &archives(&world, "Product")[0];
+    let restore = format!("`elysiactl col restore {earlier} --verify`");
+    assert!(remedy.starts_with(&restore), "{remedy}");
+    assert!(remedy.contains(&format!("step 4 of {RUNBOOK}")), "{remedy}");
+    assert!(!remedy.contains("--merge"), "{remedy}");
+    let newest = archives(&world, "Product").pop().unwrap();
+    let newest = newest.rsplit('/').next().unwrap();
+    assert!(
+        remedy.contains(&format!("intended, restore {newest}")),
+        "{remedy}"
+    );
+    follow(&world, &remedy, 0, "").succeeds();
+    assert_eq!(world.store().definition("Product"), schema);
+    assert_eq!(world.store().count("Product"), 4);
+}
+
+/// Deletes these collections. An application creates `Product` again, a backup saves it, and it is deleted once more.
+fn delete_and_save_guessed_product(world: &World, names: &[&str]) {
+    for name in names {
+        send(world, "DELETE", &format!("schema/{name}"), &Value::Null);
+    }
+    write_product(world, 99, "added");
+    world.run("col backup").succeeds();
+    delete_product(world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn every_restore_for_a_wiped_server_with_a_saved_guessed_schema_works() {
+    let world = catalogue(Some("default"));
+    let expected = contents(&world);
+    delete_and_save_guessed_product(&world, &["Other", "Product", "Review"]);
+
+    let remedies = column(&problems(&world), "remedy");
+    for (number, command) in remedies.split("`elysiactl ").skip(1).enumerate() {
+        if command.starts_with("col restore") {
+            follow(&world, &remedies, number, "").succeeds();
+        }
+    }
+    assert_eq!(contents(&world), expected, "{remedies}");
+}
+
+#[test]
+fn a_server_whose_only_collection_was_guessed_and_saved_is_not_restored_as_a_whole() {
+    let world = saved(plain(&["Product"]), "");
+    let expected = contents(&world);
+    delete_and_save_guessed_product(&world, &["Product"]);
+    assert_eq!(problems(&world).len(), 1);
+    fix(&world, "");
+    assert_eq!(contents(&world), expected);
+}
+
+#[test]
+fn a_plan_abridges_objects_and_counts_descriptions_except_in_json() {
+    let world = plain(&[]);
+    let schema = |name: &str, description: &str| {
+        let text = |name| json!({"name": name, "dataType": ["text"], "description": description});
+        json!({"class": name, "properties": [text("sku"), text("title")], "vectorIndexConfig": {"ef": 77}})
+    };
+    send(&world, "POST", "schema", &schema("Old", "guessed"));
+    let mut new = schema("New", "chosen");
+    new.as_object_mut().unwrap().remove("vectorIndexConfig");
+    new["vectorConfig"] =
+        json!({"default": {"vectorizer": {"none": {}}, "vectorIndexType": "hnsw"}});
+    send(&world, "POST", "schema", &new);
+    std::fs::write(
+        world.at("patch.json"),
+        r#"{"vectorConfig": {"default": {}}}"#,
+    )
+    .unwrap();
+    for name in ["Old", "New"] {
+        let object = json!({"class": name, "properties": {"sku": name}});
+        send(&world, "POST", "objects", &object);
+    }
+    world.run("col backup Old").succeeds();
+
+    let merge = "col restore --latest Old --name New --merge --schema-patch patch.json";
+    let asked = world.run(merge).exits(Exit::Declined);
+    asked
+        .assert_has_words("/vectorIndexConfig from {…} to null")
+        .assert_has_words("/ef: expected 77, found -1; 2 descriptions");
+    assert!(!asked.has("guessed") && !asked.has("{\""), "{asked:#?}");
+
+    let plans = lines(&world, &format!("{merge} --dry-run"), "plan", Exit::Done);
+    assert!(column(&plans, "definition_changed").contains(r#""ef":77"#));
+    assert!(column(&plans, "settings_kept").contains(r#"expected "guessed", found "chosen""#));
+    assert!(!plans[0].to_string().contains("{…}"), "{plans:#?}");
+    assert!(
+        !plans[0].to_string().contains("2 descriptions"),
+        "{plans:#?}"
+    );
+    let merged = world.run(&format!("{merge} --force")).succeeds();
+    merged.assert_has("; 2 descriptions");
 }
 
 #[test]

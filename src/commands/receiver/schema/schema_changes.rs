@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::computed_vectors::vector_names;
+use super::unnamed_vector::VectorPatch;
 use crate::error::Result;
 use crate::model::Definition;
 use crate::weaviate::{SettingDifference, definitions_match};
@@ -51,6 +52,21 @@ impl SchemaChanges {
             minor: describe_minor_differences(&others),
         })
     }
+
+    /// Like [`Self::between`], for a merge with a `patch`. The name of the vector is then serious only beside another
+    /// serious difference.
+    pub fn despite_patch(
+        wanted: &Definition,
+        found: &Definition,
+        patch: &VectorPatch,
+    ) -> Result<Self> {
+        let mut changes = Self::between(&patch.apply(wanted)?, found)?;
+        if !changes.serious.is_empty() {
+            let renamed = describe_renamed_vector("", &patch.name);
+            changes.serious.insert(0, renamed);
+        }
+        Ok(changes)
+    }
 }
 
 /// If the two schemas have vectors of different names, takes the differences that only repeat this out of
@@ -74,11 +90,7 @@ pub(super) fn take_renamed_vectors(
         let [old, new] = [old, new].map(|all| all.join(", "));
         return Ok(vec![format!("the vectors are ({new}) instead of ({old})")]);
     };
-    let mut phrases = vec![format!(
-        "the vector is {} instead of {}",
-        label(new),
-        label(old)
-    )];
+    let mut phrases = vec![describe_renamed_vector(old, new)];
     let distance = SettingDifference {
         path: "/vectorIndexConfig/distance".to_owned(),
         one: distance_of(wanted, old)?,
@@ -88,6 +100,10 @@ pub(super) fn take_renamed_vectors(
         phrases.push(describe(&distance));
     }
     Ok(phrases)
+}
+
+fn describe_renamed_vector(old: &str, new: &str) -> String {
+    format!("the vector is {} instead of {}", label(new), label(old))
 }
 
 /// True if one of the schemas lacks a whole vector, or a top-level setting of the unnamed vector.
@@ -246,6 +262,28 @@ mod tests {
                 "the distance is `cosine` instead of `dot`"
             ]
         );
+    }
+
+    #[test]
+    fn a_patch_leaves_every_serious_difference_of_a_vector_but_its_name() {
+        let parse = |schema: Value| Definition::parse(schema.to_string()).unwrap();
+        let model = json!({"text2vec-ollama": {"model": "small"}});
+        let wanted = parse(
+            json!({"class": "A", "vectorizer": "text2vec-ollama", "moduleConfig": model, "vectorIndexType": "hnsw"}),
+        );
+        for (vectorizer, index, expected) in [
+            (model.clone(), "hnsw", None),
+            (model.clone(), "flat", Some("`flat` instead of `hnsw`")),
+            (json!({"none": {}}), "hnsw", Some("text2vec-ollama")),
+        ] {
+            let vector = json!({"vectorizer": vectorizer, "vectorIndexType": index});
+            let found = parse(json!({"class": "A", "vectorConfig": {"default": vector}}));
+            let patch = VectorPatch::for_merge(&wanted, &found).unwrap();
+            let changes = SchemaChanges::despite_patch(&wanted, &found, &patch).unwrap();
+            let said = changes.serious.join(", ");
+            assert_eq!(said.is_empty(), expected.is_none(), "{said}");
+            assert!(said.contains(expected.unwrap_or_default()), "{said}");
+        }
     }
 
     #[test]

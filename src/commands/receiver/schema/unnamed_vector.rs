@@ -47,6 +47,25 @@ impl VectorPatch {
         (can_move && PropertyType::is_valid_name(&name, true)).then_some(VectorPatch { name })
     }
 
+    /// The `wanted` schema with its unnamed vector under the new name, to compare it with that of the collection.
+    pub(super) fn apply(&self, wanted: &Definition) -> Result<Definition> {
+        let source = wanted.value()?;
+        let mut patched = source.clone();
+        let mut patch = json!({"vectorConfig": {&self.name: {}}});
+        for setting in UNNAMED_VECTOR_SETTINGS {
+            patch[setting] = Value::Null;
+        }
+        // A named vector has the settings of its vectorizer itself.
+        if let Some(module) = source["vectorizer"].as_str()
+            && source["moduleConfig"][module].is_object()
+        {
+            patch["moduleConfig"] = json!({module: null});
+        }
+        apply_merge_patch(&mut patched, &patch);
+        move_settings_to_named_vector(&source, &mut patched)?;
+        Definition::parse(patched.to_string())
+    }
+
     pub fn file_name(&self) -> String {
         format!("{}-vector.json", self.name)
     }

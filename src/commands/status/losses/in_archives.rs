@@ -123,19 +123,30 @@ impl StatusContext<'_> {
         let shrinkage = &loss.shrinkage;
         let newest = loss.newest.map(|at| self.catalog_entry_at(at));
         let accept = accept_loss_command(storage, [&shrinkage.earlier].into_iter().chain(newest));
+        let message = format!("{shrinkage}; now it is not on the server");
+        let is_recoverable =
+            loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection;
+
         let mut remedy = self.recovery.suggested_restore_command_for(&[name])
             + " brings it back as it was last saved";
         let mut explanation = None;
-        if loss.objects.deleted == 0 && shrinkage.earlier.collection == shrinkage.later.collection {
-            let merge = self.merge_command_for_archive(loss.objects.before);
-            remedy += &format!(
-                "; then {} adds the objects that it had lost",
-                merge.commands
-            );
-            explanation = merge.explanation;
+        if is_recoverable {
+            let merge = match self.merge_for_loss(loss.objects.before) {
+                Ok(merge) => merge,
+                Err(conflict) => return conflict.problem(message, &[name]),
+            };
+            if let Some(restore) = self.restore_of_earlier_schema(loss.objects.before) {
+                remedy = restore.commands + " brings it back as it was before the loss";
+                explanation = restore.explanation;
+            } else {
+                remedy += &format!(
+                    "; then {} adds the objects that it had lost",
+                    merge.commands
+                );
+                explanation = merge.explanation;
+            }
         }
         remedy += &format!("; or, to do without it, run `{accept}`");
-        let message = format!("{shrinkage}; now it is not on the server");
         Finding::problem("shrunk", message, remedy)
             .with_explanation(explanation)
             .with_collections(&[name])
@@ -220,7 +231,16 @@ impl StatusContext<'_> {
             && loss.unexplained > 0;
         is_back.then(|| {
             let message = format!("`{name}` has its size again: {}", counted(now, "object"));
-            let merge = self.merge_command_for_archive(loss.before);
+            let merge = match self.merge_for_loss(loss.before) {
+                Ok(merge) => merge,
+                Err(conflict) => {
+                    let file = &self.catalog_entry_at(loss.before).file;
+                    let way = format!(
+                        "if the new schema is intended, that section says how to accept the loss after `{file}`"
+                    );
+                    return conflict.problem(message, &[name]).with_explanation(Some(way));
+                }
+            };
             let remedy = format!(
                 "to end this alarm, run {accept}; if the lost objects are not among these, \
                  first run {}",
@@ -265,12 +285,18 @@ impl StatusContext<'_> {
                 continue;
             }
 
-            let restore = self.commands_to_restore_missing(&gone);
-            let accept = accept_loss_command(storage, [self.catalog_entry_at(last)]);
             let message = format!(
                 "half of the server's objects or more were lost with {}",
                 join_first_few_names(&names)
             );
+            let restore = match self.commands_to_restore_missing(&gone) {
+                Ok(restore) => restore,
+                Err(conflict) => {
+                    findings.push(conflict.problem(message, &names));
+                    continue;
+                }
+            };
+            let accept = accept_loss_command(storage, [self.catalog_entry_at(last)]);
             let remedy = format!(
                 "{}; or, if the deletion is intended, `{accept}`",
                 restore.commands

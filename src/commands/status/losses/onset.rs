@@ -104,14 +104,17 @@ impl StatusContext<'_> {
         let message = format!(
             "the lost objects are linked with `{name}`, whose inactive tenants the last backup has not read"
         );
+        let note = Finding::neutral_note("shrunk", message).with_collections(&[name]);
+        if let Some(conflict) = self.conflict_of_merge(place, None) {
+            return note.with_remedy(conflict.remedy());
+        }
+
         let merge = self.merge_command_for_archive(place);
         let remedy = format!(
             "only if they have lost objects too, first run {}; this also undoes deliberate deletions in `{name}`",
             merge.commands
         );
-        let note = Finding::neutral_note("shrunk", message).with_remedy(remedy);
-        note.with_explanation(merge.explanation)
-            .with_collections(&[name])
+        note.with_remedy(remedy).with_explanation(merge.explanation)
     }
 
     /// For each collection that is linked with a loss after one of the archives at `places`, the restore point whose

@@ -92,22 +92,8 @@ impl<'a> StatusContext<'a> {
         let wanted = Vec::from_iter(wanted.iter().map(|it| it.name));
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let restore = self.commands_to_restore_missing(&wanted);
             let is_named = wanted.iter().any(|it| named.contains(*it));
-            findings.push(self.build_finding_advising_backup(|backup| {
-                let otherwise = if is_named {
-                    "take it out of the backups"
-                } else {
-                    backup
-                };
-                let remedy = format!(
-                    "{}; or, if the deletion is intended, {otherwise}",
-                    restore.commands
-                );
-                Finding::problem("shrunk", missing_collections_message(&wanted), remedy)
-                    .with_explanation(restore.explanation.clone())
-                    .with_collections(&wanted)
-            }));
+            findings.push(self.missing_collections_problem(&wanted, is_named));
         }
         if !routine.is_empty() {
             findings.push(self.missing_collections_note(&routine));
@@ -141,6 +127,29 @@ impl<'a> StatusContext<'a> {
         (findings, to_restore)
     }
 
+    /// The problem about the missing collections with these `names`. `is_named` is true if the request names one of them.
+    fn missing_collections_problem(&self, names: &[&str], is_named: bool) -> Finding {
+        let message = missing_collections_message(names);
+        let restore = match self.commands_to_restore_missing(names) {
+            Ok(restore) => restore,
+            Err(conflict) => return conflict.problem(message, names),
+        };
+        self.build_finding_advising_backup(|backup| {
+            let otherwise = if is_named {
+                "take it out of the backups"
+            } else {
+                backup
+            };
+            let remedy = format!(
+                "{}; or, if the deletion is intended, {otherwise}",
+                restore.commands
+            );
+            Finding::problem("shrunk", &message, remedy)
+                .with_explanation(restore.explanation.clone())
+                .with_collections(names)
+        })
+    }
+
     /// The note about `missing` collections whose deletion is no problem. It offers a restore of those that no backup has
     /// found deleted yet, and names them first.
     fn missing_collections_note(&self, missing: &[&ArchivedCollection<'_>]) -> Finding {
@@ -156,7 +165,13 @@ impl<'a> StatusContext<'a> {
         }
 
         let recent = &names[..recent.len()];
-        let restore = self.commands_to_restore_missing(recent);
+        let restore = match self.commands_to_restore_missing(recent) {
+            Ok(restore) => restore,
+            Err(conflict) => {
+                let remedy = conflict.remedy();
+                return note.with_remedy(format!("only if that was not intended, first {remedy}"));
+            }
+        };
         let remedy = format!(
             "only if that was not intended, bring {} back with {}",
             join_first_few_names(recent),
@@ -167,7 +182,8 @@ impl<'a> StatusContext<'a> {
     }
 
     /// True if the server looks new or wiped, so that one restore of everything is the remedy. `there` are the archived
-    /// collections that the server has, all of which must be empty, and `lost` are those that it lacks.
+    /// collections that the server has, all of which must be empty, and `lost` are those that it lacks. That restore
+    /// would refuse a collection whose schema has changed with its loss.
     fn is_server_wiped(
         &self,
         server: &ServerState,
@@ -180,6 +196,9 @@ impl<'a> StatusContext<'a> {
                 && server.has_collection_or_alias(it.collection)
                 && !counted_here.contains(it.collection)
         };
+        let emptied = there
+            .iter()
+            .filter(|it| server.halvings.contains_key(it.name));
         self.unfinished_targets.is_empty()
             && !self.request.is_narrowed
             && !self
@@ -191,6 +210,10 @@ impl<'a> StatusContext<'a> {
                 .all(|it| server.object_count(it.name) == Some(0))
             && (!lost.is_empty() || there.len() > 1)
             && (there.is_empty() || there.iter().chain(lost).any(|it| it.size.at_most > 0))
+            && self
+                .conflict_with_live_schemas(emptied.map(|it| it.place), None)
+                .is_none()
+            && self.restores_of_earlier_schemas().is_empty()
     }
 
     /// The problem of a wiped server, on which the collections with these `names` are missing or empty.
