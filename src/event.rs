@@ -75,6 +75,16 @@ impl Plan {
         self
     }
 
+    /// The whole text of the line with this name, if that line is abridged for people. JSON has the whole text.
+    pub(crate) fn unabridged(&self, name: &str) -> Option<&str> {
+        let member = match name {
+            "schema changed" => "definition_changed",
+            "settings kept" => "settings_kept",
+            _ => return None,
+        };
+        self.members.get(member)?.as_str()
+    }
+
     /// Adds the address and the version of the server.
     pub fn server(&mut self, address: impl ToString, version: &str) -> &mut Self {
         let address = address.to_string();

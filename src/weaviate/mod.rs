@@ -38,6 +38,7 @@ pub use api::schema::{
     automation, creatable, dropped_vectors, unindexed_vectors, with_automation,
     without_default_vectorizer,
 };
+pub(crate) use api::schema_comparison::abridged;
 pub use api::schema_comparison::{SettingDifference, definition_holds, definitions_match};
 pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
 pub(crate) use capabilities::{Capability, NEWEST_TESTED};

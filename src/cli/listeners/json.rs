@@ -182,7 +182,10 @@ impl JsonLines {
         let fields = plan
             .fields
             .iter()
-            .map(|(name, value)| PlanField { name, value })
+            .map(|(name, value)| PlanField {
+                name,
+                value: plan.unabridged(name).unwrap_or(value),
+            })
             .collect();
         self.write(
             "plan",

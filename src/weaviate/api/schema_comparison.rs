@@ -148,15 +148,29 @@ impl SettingDifference {
             && (self.path.ends_with("/multivector/enabled")
                 || self.setting_names().into_iter().any(is_serious))
     }
+
+    /// A phrase for the difference, with its values as `show` writes them.
+    pub(crate) fn describe(&self, show: fn(&Value) -> String) -> String {
+        let SettingDifference { path, one, two } = self;
+        match self.added_property() {
+            Some(name) => format!("it has the further property `{name}`"),
+            None => format!("{path}: expected {}, found {}", show(one), show(two)),
+        }
+    }
 }
 
 impl fmt::Display for SettingDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SettingDifference { path, one, two } = self;
-        match self.added_property() {
-            Some(name) => write!(f, "it has the further property `{name}`"),
-            None => write!(f, "{path}: expected {one}, found {two}"),
-        }
+        f.write_str(&self.describe(Value::to_string))
+    }
+}
+
+/// The value of a setting as JSON, with `{…}` for each object that has members. One such object can fill a screen.
+pub(crate) fn abridged(value: &Value) -> String {
+    match value {
+        Value::Object(members) if !members.is_empty() => "{…}".to_owned(),
+        Value::Array(all) => format!("[{}]", Vec::from_iter(all.iter().map(abridged)).join(",")),
+        other => other.to_string(),
     }
 }
 

@@ -3,6 +3,8 @@
 //! The lines name the server, say whether the collection exists, list the changes to its schema, and say what happens
 //! to existing objects in a merge. They are made from what is known already: this module sends no requests.
 
+use serde_json::Value;
+
 use crate::commands::live::lookup;
 use crate::commands::receiver::TargetPlan;
 use crate::commands::receiver::conflicts::{
@@ -16,7 +18,7 @@ use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::event::Plan;
 use crate::job::ConflictPolicy;
-use crate::weaviate::Collection;
+use crate::weaviate::{Collection, abridged};
 
 /// The plan's answer to "does the collection exist?" if the target's name belongs to an alias.
 const NAME_IS_ALIAS_TEXT: &str = "no, but an alias has this name";
@@ -46,9 +48,11 @@ impl TargetPlan {
         let rules = self.rules;
         lookup::add_schema_summary(plan, &wanted.definition);
         if !wanted.changes.is_empty() {
-            let changes = wanted.changes.join("; ");
-            plan.words("schema changed", &changes)
-                .member("definition_changed", changes);
+            let list = |show: fn(&Value) -> String| {
+                Vec::from_iter(wanted.changes.iter().map(|it| it.describe(show))).join("; ")
+            };
+            plan.words("schema changed", list(abridged))
+                .member("definition_changed", list(Value::to_string));
         }
         if !fitted.lacks.is_empty() {
             plan.field(
@@ -78,7 +82,7 @@ impl TargetPlan {
             && let Ok(Some(settings)) =
                 describe_tolerated_schema_differences(&fitted.definition, found)
         {
-            plan.field("settings kept", settings);
+            plan.typed("settings kept", settings.abridged, settings.full);
         }
         if self.schema_to_merge_into().is_some() && rules.on_conflict != ConflictPolicy::Overwrite {
             plan.words(OTHER_WRITERS_PLAN_LINE.0, OTHER_WRITERS_PLAN_LINE.1);

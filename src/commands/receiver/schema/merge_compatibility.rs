@@ -13,10 +13,11 @@ use crate::commands::receiver::{
 };
 use crate::commands::recorded::notes::PROPERTIES_BEING_ADDED;
 use crate::commands::session::Session;
+use crate::count::counted;
 use crate::error::{AdvisedOption, Error, Kind, Result};
 use crate::model::{CollectionName, Definition, PropertyType, set_member, stored_name};
 use crate::weaviate::{
-    Collection, SettingDifference, creatable, definition_holds, without_references,
+    Collection, SettingDifference, abridged, creatable, definition_holds, without_references,
 };
 
 /// The properties that a wanted schema has and an existing collection lacks, ready to be added to that collection.
@@ -212,15 +213,41 @@ fn refuse_renamed_vector_unless_forced(
     Ok(())
 }
 
+/// The settings that a collection keeps in a merge, as two texts.
+pub(in crate::commands::receiver) struct KeptSettings {
+    /// For people: without the members of objects, and with only the number of descriptions.
+    pub abridged: String,
+    /// For the JSON of the plan.
+    pub full: String,
+}
+
 /// Describes the settings in which the collection to merge into differs from the `wanted` schema without preventing the
 /// merge, such as replication or the tuning of an index. The collection keeps these. `None` if there are none.
 pub(in crate::commands::receiver) fn describe_tolerated_schema_differences(
     wanted: &Definition,
     found: &Definition,
-) -> Result<Option<String>> {
+) -> Result<Option<KeptSettings>> {
     let mut differences = definition_holds(wanted, found)?;
     differences.retain(SettingDifference::keeps_meaning_of_objects);
-    Ok((!differences.is_empty()).then(|| describe_first_five_differences(&differences)))
+    if differences.is_empty() {
+        return Ok(None);
+    }
+
+    let full = describe_first_five_differences(&differences);
+    let descriptions = differences
+        .extract_if(.., |it| it.path.ends_with("/description"))
+        .count();
+    let mut parts = Vec::new();
+    if !differences.is_empty() {
+        parts.push(describe_first_five_with(&differences, abridged));
+    }
+    if descriptions > 0 {
+        parts.push(counted(descriptions as u64, "description"));
+    }
+    Ok(Some(KeptSettings {
+        abridged: parts.join("; "),
+        full,
+    }))
 }
 
 /// Refuses the collection `name` if its schema has `differences` from the source's schema. With `--force-schema` the
@@ -271,17 +298,24 @@ pub(in crate::commands::receiver) fn refuse_schema_differences_unless_forced(
 /// Lists at most five differences between two schemas for a message, and counts the rest. If there are more, the least
 /// deeply nested ones are shown, because one such as the type of an index explains many inner ones.
 fn describe_first_five_differences(differences: &[SettingDifference]) -> String {
+    describe_first_five_with(differences, Value::to_string)
+}
+
+/// Like [`describe_first_five_differences`], with the values as `show` writes them.
+fn describe_first_five_with(
+    differences: &[SettingDifference],
+    show: fn(&Value) -> String,
+) -> String {
     const SHOWN: usize = 5;
-    let mut sorted = differences.to_vec();
-    if sorted.len() <= SHOWN {
-        return describe_all_schema_differences(&sorted);
+    let mut sorted = Vec::from_iter(differences);
+    if sorted.len() > SHOWN {
+        sorted.sort_by_key(|it| it.path.matches('/').count());
     }
-    sorted.sort_by_key(|it| it.path.matches('/').count());
-    format!(
-        "{}; and {} more",
-        describe_all_schema_differences(&sorted[..SHOWN]),
-        sorted.len() - SHOWN
-    )
+    let mut parts = Vec::from_iter(sorted.iter().take(SHOWN).map(|it| it.describe(show)));
+    if sorted.len() > SHOWN {
+        parts.push(format!("and {} more", sorted.len() - SHOWN));
+    }
+    parts.join("; ")
 }
 
 /// All the differences between two schemas, joined with semicolons for a message.
@@ -332,7 +366,8 @@ impl Target<'_> {
             let name = &self.name;
             let origin = self.rules.words.origin;
             self.session.emit_note(&format!(
-                "collection `{name}` keeps its settings, which differ from {origin}: {settings}"
+                "collection `{name}` keeps its settings, which differ from {origin}: {}",
+                settings.abridged
             ));
         }
         if additions.is_empty() {

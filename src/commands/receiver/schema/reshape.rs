@@ -45,10 +45,31 @@ pub struct Reshape {
 pub(in crate::commands) struct WantedSchema {
     /// The schema with the user's changes and with the name of the target collection.
     pub definition: Definition,
-    /// One phrase for each setting that differs from the source's schema; empty if the user asked for no change.
-    pub changes: Vec<String>,
+    /// The settings that differ from the source's schema; empty if the user asked for no change.
+    pub changes: Vec<ChangedSetting>,
     /// Warnings about side effects of the schema changes, such as a vector index that loses its compression.
     pub cautions: Vec<Caution>,
+}
+
+/// A setting that the user's changes give another value.
+#[derive(Clone)]
+pub(in crate::commands) struct ChangedSetting {
+    place: String,
+    /// `None` if the new value is chosen without regard to the old one.
+    old: Option<Value>,
+    new: Value,
+}
+
+impl ChangedSetting {
+    /// A phrase for the change, with its values as `show` writes them.
+    pub fn describe(&self, show: fn(&Value) -> String) -> String {
+        let place = &self.place;
+        let new = show(&self.new);
+        match &self.old {
+            Some(old) => format!("{place} from {} to {new}", show(old)),
+            None => format!("{place} to {new}"),
+        }
+    }
 }
 
 impl Reshape {
@@ -189,7 +210,7 @@ impl Reshape {
                 "remove `class` from the patch, and name the new collection in the command",
             ));
         }
-        let changes = describe_schema_differences(&source, &definition)?;
+        let changes = changed_settings(&source, &definition)?;
         Ok(WantedSchema {
             definition,
             changes,
@@ -230,7 +251,7 @@ impl Reshape {
         }
         wanted
             .changes
-            .extend(describe_schema_differences(&wanted.definition, &completed)?);
+            .extend(changed_settings(&wanted.definition, &completed)?);
         wanted.definition = completed;
         Ok(())
     }
@@ -265,7 +286,11 @@ impl Reshape {
                 let topic = "compression";
                 wanted.cautions.push(Caution { topic, text });
             }
-            wanted.changes.push(format!("{place} to {settings}"));
+            wanted.changes.push(ChangedSetting {
+                place,
+                old: None,
+                new: settings.clone(),
+            });
             let mut value = wanted.definition.value()?;
             set_member(&mut value, &path, settings)?;
             wanted.definition = Definition::parse(value.to_string())?;
@@ -303,12 +328,15 @@ impl Reshape {
     }
 }
 
-/// One phrase of the form "PATH from OLD to NEW" for each setting in which the two schemas differ.
-fn describe_schema_differences(old: &Definition, new: &Definition) -> Result<Vec<String>> {
+/// The settings that differ between the `old` schema and the `new` one.
+fn changed_settings(old: &Definition, new: &Definition) -> Result<Vec<ChangedSetting>> {
     let all = definitions_match(old, new)?.into_iter();
-    Ok(all
-        .map(|it| format!("{} from {} to {}", it.path, it.one, it.two))
-        .collect())
+    let changed = all.map(|difference| ChangedSetting {
+        place: difference.path,
+        old: Some(difference.one),
+        new: difference.two,
+    });
+    Ok(changed.collect())
 }
 
 /// Removes what is left of multi-tenancy from a schema in which the patch has turned it off. A collection with tenants
