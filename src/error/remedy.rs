@@ -3,16 +3,18 @@
 //! A hint is a sentence for people, and may be reworded at any time. Where a caller needs to know what a hint advises,
 //! or where `cli` words the advice for the command that is running, the error carries a [`Remedy`] beside the sentence.
 //!
-//! No decision reads our own messages, with one exception that changes only what is printed: before `driver` and the two
-//! `leftovers` modules add how to end a job, they look whether the hint already names that job or that command.
+//! No decision reads our own messages, with one exception that changes only what is printed: before `driver`,
+//! `meant_job` and the two `leftovers` modules add how to end a job, they look whether the hint already names that job or that command.
 
 /// What the hint of an error advises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Remedy {
     /// Start the job over.
     Restart(Restart),
-    /// Resume or cancel another job, which is still filling the same collection.
+    /// Resume or cancel another job, which is still filling the same collection or which the command may have meant.
     FinishOtherJob,
+    /// Merge into the target, which exists already, or choose another one.
+    MergeOrChooseTarget,
     /// Pass one of these options of a restore or a copy, or change its value.
     UseOptions(Vec<AdvisedOption>),
     /// Pass flags that say how a restore reads the file of another program, or which collection it takes from there.

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::super::config::Purpose;
 use super::ends::{copy, diff, verify};
 use super::{
-    CommandContext, CommandOutcome, backup, check, clear, restore, restore_all, same_selection,
+    CommandContext, CommandOutcome, backup, check, clear, meant_job, restore, restore_all,
+    same_selection,
 };
 use crate::cli::flags::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use crate::cli::render::render_plan;
@@ -19,6 +20,13 @@ use crate::model::{CollectionName, Definition};
 use crate::storage::Destination;
 
 pub(super) async fn run(run: &CommandContext, command: &ColCommand) -> Result<CommandOutcome> {
+    let mention = |error| meant_job::mention_in_refusal(run, error, &[]);
+    let mut done = dispatch(run, command).await.map_err(mention)?;
+    done.error = done.error.map(mention);
+    Ok(done)
+}
+
+async fn dispatch(run: &CommandContext, command: &ColCommand) -> Result<CommandOutcome> {
     match command {
         ColCommand::Ls(args) => list(run, args).await,
         ColCommand::Show(args) => show(run, args).await,

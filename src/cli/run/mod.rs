@@ -21,6 +21,7 @@ mod init;
 mod jobs;
 mod keys;
 mod leftovers;
+mod meant_job;
 mod monitor;
 mod pipes;
 mod replicas;
@@ -118,6 +119,7 @@ pub fn run() -> ExitCode {
         }
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
+            let error = meant_job::mention_in_invalid_line(&words, &environment, error);
             let settings = Settings {
                 json: flags::wants_json(&words, &environment),
                 ..Settings::default()

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::super::config::Purpose;
 use super::super::protect::refuse_protected;
 use super::request::Connections;
-use super::{CommandContext, CommandOutcome, jobs, same_selection};
+use super::{CommandContext, CommandOutcome, jobs, meant_job, same_selection};
 use crate::api::{Limits, Request, RestoreOptions};
 use crate::archive::Reading;
 use crate::cli::flags::backups::destination;
@@ -144,6 +144,9 @@ async fn restore_chosen_archives(
             _ => error,
         });
     }
+    done.error = done
+        .error
+        .map(|error| meant_job::mention_in_refusal(run, error, &chosen.paths));
     Ok(done)
 }
 

@@ -66,7 +66,7 @@ use uuid::Uuid;
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::tenants::inactive::InactiveTenants;
 use crate::commands::session::Session;
-use crate::error::{Error, Kind};
+use crate::error::{Error, Kind, Remedy};
 use crate::event::Plan;
 use crate::job::{ConflictPolicy, Member};
 use crate::journal::JobFolder;
@@ -174,9 +174,14 @@ impl RestoreOrCopyWording {
         new_target_hint: "name another target to copy into a new collection",
     };
 
+    /// Gives `error` the hint for a target collection that already exists.
+    pub fn advise_on_existing_target(self, error: Error) -> Error {
+        error.with_remedy(Remedy::MergeOrChooseTarget, self.hint_for_existing_target())
+    }
+
     /// Builds the hint for a target collection that already exists. It offers `--merge`, if possible also
     /// `--replace`, and a new collection. For a restore with `--switch-alias` it offers only the new collection.
-    pub fn hint_for_existing_target(self) -> String {
+    fn hint_for_existing_target(self) -> String {
         if self.new_target_alternative.is_empty() {
             return self.new_target_hint.to_owned();
         }

@@ -6,6 +6,7 @@
 //! | question | module |
 //! |---|---|
 //! | Which job does this command continue? | [`continued`] |
+//! | Which job may a refused command with `--resume` have meant? | [`meant`] |
 //! | Which unfinished jobs use this collection, archive or destination? | [`unfinished`] |
 //! | What have earlier jobs done? | [`past`] |
 //! | Which job does a `jobs` command mean? | [`named`] |
@@ -24,6 +25,7 @@ pub(crate) mod continued;
 mod job;
 mod kind;
 mod list;
+pub(crate) mod meant;
 pub(crate) mod named;
 pub(super) mod notes;
 pub(super) mod past;

@@ -3,17 +3,17 @@
 //! A command that repeats a finished job gets that job's recorded outcome again.
 
 use crate::commands::session::{Outcome, Session};
-use crate::error::{Error, Kind, Restart, Result};
+use crate::error::{Error, Kind, Remedy, Restart, Result};
 use crate::journal::State;
 use crate::printed;
 
 /// Rewords a hint that advises other flags for a command that resumes `job`, because a job refuses other settings. A hint
-/// with a remedy stays as it is.
+/// with any other remedy stays as it is.
 pub(in crate::commands) fn advise_cancelling_first(error: Error, job: &State) -> Error {
     let Some(advice) = error.hint() else {
         return error;
     };
-    if error.remedy().is_some() {
+    if !matches!(error.remedy(), None | Some(Remedy::MergeOrChooseTarget)) {
         return error;
     }
     let hint = format!(

@@ -5,6 +5,7 @@ mod advice;
 mod brought_files;
 mod files;
 mod first_hour;
+mod meant_jobs;
 mod narrow_terminal;
 mod next_steps;
 mod patterns;

@@ -108,7 +108,7 @@ impl TargetPlan {
                                 clause_for_moved_archive(&job)
                             ),
                         ),
-                        None => error.with_hint(words.hint_for_existing_target()),
+                        None => words.advise_on_existing_target(error),
                     },
                 )
             }

@@ -150,11 +150,9 @@ impl Target<'_> {
         }
         let differences = definition_holds(&self.definition, &found)?;
         if !is_ours {
-            return Err(Error::new(
-                Kind::TargetRefused,
-                format!("collection `{}` already exists", self.name),
-            )
-            .with_hint(self.rules.words.hint_for_existing_target()));
+            let message = format!("collection `{}` already exists", self.name);
+            let error = Error::new(Kind::TargetRefused, message);
+            return Err(self.rules.words.advise_on_existing_target(error));
         }
         if differences.is_empty() {
             return Ok(found);

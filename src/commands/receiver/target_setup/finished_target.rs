@@ -184,14 +184,12 @@ impl TargetPlan {
             "job {job} already wrote {} to `{name}`, but {why}",
             words.origin
         );
-        let hint = if self.rules.merge {
-            MERGE_AGAIN.to_owned()
+        let error = Error::new(Kind::Mismatch, message).with_kept("nothing was changed");
+        if self.rules.merge {
+            error.with_hint(MERGE_AGAIN)
         } else {
-            words.hint_for_existing_target()
-        };
-        Error::new(Kind::Mismatch, message)
-            .with_kept("nothing was changed")
-            .with_hint(hint)
+            words.advise_on_existing_target(error)
+        }
     }
 }
 
