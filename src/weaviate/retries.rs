@@ -2,6 +2,7 @@
 
 use super::grpc::{GrpcClient, status_from_proxy_reply};
 use crate::error::{Error, Reaction};
+use crate::model::{Key, ObjectId};
 use crate::weaviate::Role;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::Connection;
@@ -59,7 +60,9 @@ fn reaction_to_object_error(reason: &str) -> &'static str {
         Ok(outcomes) => match &outcomes[0] {
             ObjectWriteOutcome::Rejected(_) => "rejected",
             ObjectWriteOutcome::Postponed(_) => {
-                assert!(error_if_postponed(&outcomes).is_some_and(|error| error.is_transient()));
+                let key = Key::of(ObjectId::NIL);
+                let error = error_if_postponed(&outcomes, |_| &key);
+                assert!(error.is_some_and(|error| error.is_transient()));
                 "later"
             }
             ObjectWriteOutcome::Accepted | ObjectWriteOutcome::Skipped => "accepted",

@@ -50,6 +50,7 @@ mod proxies;
 mod questions;
 mod read_only_mode;
 mod refusals;
+mod refused_texts;
 mod rejects;
 mod replicas;
 mod report;

@@ -143,7 +143,7 @@ impl CollectionCopy<'_> {
             notes.push(format!("left out: {tenants}"));
         }
         notes.extend(dangling_references_note(done.dangling));
-        let mut verdict = verdict_on_rejects(&done.rejects, 0, &mut notes);
+        let mut verdict = self.verdict_on_rejects(&done.rejects, 0, &mut notes)?;
         if !done.left_out.is_empty() {
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -176,7 +176,7 @@ impl CollectionCopy<'_> {
     ) -> Result<Summary> {
         let mut notes = Vec::from_iter(dangling_references_note(facts.dangling.len() as u64));
         let changes = facts.compare_stage_result()?;
-        let mut verdict = verdict_on_rejects(rejects, changes.gone, &mut notes);
+        let mut verdict = self.verdict_on_rejects(rejects, changes.gone, &mut notes)?;
         verdict = verdict.max(verdict_on_differences(
             changes,
             self.is_live_migration()?,
@@ -375,28 +375,40 @@ impl CollectionCopy<'_> {
         left_out.extend(settled.aliases.describe_for_report());
         Ok(left_out)
     }
-}
 
-/// Returns the verdict on the rejected objects, and adds their reasons to `notes`. `gone` is the number of them that
-/// the source has deleted since, which do not count.
-fn verdict_on_rejects(rejects: &[Reject], gone: u64, notes: &mut Vec<String>) -> Verdict {
-    if gone > 0 {
-        notes.push(format!(
-            "not copied: {} deleted from the source in the meantime",
-            counted(gone, "object")
-        ));
-    }
-    let rejected = (rejects.len() as u64).saturating_sub(gone);
-    if rejected == 0 {
-        return Verdict::Complete;
-    }
-    notes.extend(
-        rejects::group_by_reason(rejects)
-            .iter()
-            .map(RejectGroup::to_sentence),
-    );
+    /// Returns the verdict on the rejected objects, and adds their reasons to `notes`. `gone` is the number of them that
+    /// the source has deleted since, which do not count.
+    fn verdict_on_rejects(
+        &self,
+        rejects: &[Reject],
+        gone: u64,
+        notes: &mut Vec<String>,
+    ) -> Result<Verdict> {
+        if gone > 0 {
+            notes.push(format!(
+                "not copied: {} deleted from the source in the meantime",
+                counted(gone, "object")
+            ));
+        }
+        let rejected = (rejects.len() as u64).saturating_sub(gone);
+        if rejected == 0 {
+            return Ok(Verdict::Complete);
+        }
 
-    Verdict::Incomplete
+        let reasons = rejects::group_by_reason(rejects);
+        notes.extend(reasons.iter().map(RejectGroup::to_sentence));
+        let way = if self.request.sync.is_some() {
+            "repeat the command with --batch-size 1"
+        } else {
+            "repeat the command with --merge --batch-size 1"
+        };
+        notes.extend(rejects::note_on_refused_texts(
+            &reasons,
+            &self.target.folder,
+            way,
+        )?);
+        Ok(Verdict::Incomplete)
+    }
 }
 
 /// Returns the verdict on the remaining differences between source and target, and describes them in `notes`.

@@ -12,8 +12,8 @@ use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::missing_tenants::verdict_on_shrunken_tenants;
 use crate::commands::restore::precheck::selection::build_archive_selection;
-use crate::commands::session::rejects;
 use crate::commands::session::report::{self, ArchiveDetails};
+use crate::commands::session::{pipes, rejects};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Tally, Verdict};
@@ -313,16 +313,23 @@ impl CollectionRestore<'_> {
         let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
         // An object that was kept to prevent a loss would only be rejected again.
         let may_lack_references = sentences.iter().any(|it| !reports_prevented_loss(it));
+        let retry = PrintedCommand::of(Verb::RetryRejects, self.target.folder.id());
         if !has_deleted
             && may_lack_references
             && self.target.rules.may_keep_existing()
             && self.request.retry.is_none()
             && self.has_references()
         {
-            sentences.push(format!(
-                "to add missing references, run `{}`",
-                PrintedCommand::of(Verb::RetryRejects, self.target.folder.id())
-            ));
+            sentences.push(format!("to add missing references, run `{retry}`"));
+        }
+        if !has_deleted {
+            let way = if pipes::is_received(self.session, &self.request.archive) {
+                "repeat the command with --merge --batch-size 1".to_owned()
+            } else {
+                format!("run `{}`", retry.with([Flag::BatchSize(1)]))
+            };
+            let folder = &self.target.folder;
+            sentences.extend(rejects::note_on_refused_texts(&reasons, folder, &way)?);
         }
         Ok(sentences)
     }

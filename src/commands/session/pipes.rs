@@ -123,6 +123,11 @@ pub fn release(session: &Session, folder: &Path) -> Result<()> {
     }
 }
 
+/// True if `archive` is the copy of standard input, which is deleted when its job is done.
+pub(in crate::commands) fn is_received(session: &Session, archive: &Path) -> bool {
+    std::path::absolute(session.state.pipes()).is_ok_and(|folder| archive.starts_with(folder))
+}
+
 /// Creates the folder of the state directory that holds the archives from standard input and for standard output, and
 /// returns its path. Also deletes the old entries that killed commands have left there and that no job needs.
 fn prepare_pipes_folder(session: &Session) -> Result<PathBuf> {

@@ -15,7 +15,7 @@ use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::Member;
 use crate::journal::JobFolder;
 use crate::pipe::Reject;
-use crate::weaviate::reason_of;
+use crate::weaviate::{is_refused_by_model, reason_of};
 
 /// The maximum number of reasons for rejected objects that are counted separately. All further reasons are counted
 /// together as "other reasons".
@@ -51,6 +51,27 @@ impl RejectGroup {
         let (id, words) = &self.first;
         json!({"count": self.count, "reason": words, "such_as": id, "hint": self.hint})
     }
+}
+
+/// Returns the note that one text may have caused the rejection of others, if a model has refused several objects in the
+/// job with this `folder`. `way` says how to send each object alone. A job that has done so gets no note.
+pub(in crate::commands) fn note_on_refused_texts(
+    groups: &[RejectGroup],
+    folder: &JobFolder,
+    way: &str,
+) -> Result<Option<String>> {
+    let refused = groups.iter().filter(|group| {
+        let (_, words) = &group.first;
+        is_refused_by_model(words)
+    });
+    let count: u64 = refused.map(|group| group.count).sum();
+    if count < 2 || folder.state()?.spec.tuning.batch_size == Some(1) {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "the model gets texts in groups, and one text that it refuses can fail its whole group; \
+         to send each object alone, {way}"
+    )))
 }
 
 /// Calls `visit` with the path of the job's `rejects.jsonl` and each of its lines. A job without that file has rejected

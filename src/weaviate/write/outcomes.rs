@@ -101,6 +101,22 @@ fn is_module_busy(reason: &str) -> bool {
     }
 }
 
+/// Texts about a request that a module's service has answered with an error. Ollama's has no status.
+const MODULE_REFUSAL_TEXTS: [&str; 3] = [
+    "failed to vectorize batch",
+    "API failed with error",
+    "failed with status",
+];
+
+/// True if a model may have refused a request because of a text in it. The server sends texts in groups and gives the
+/// error to each object of the group, so the object with this `reason` may be innocent.
+pub(crate) fn is_refused_by_model(reason: &str) -> bool {
+    MODULE_REFUSAL_TEXTS
+        .iter()
+        .any(|words| reason.contains(words))
+        && matches!(http_status_in_text(reason), None | Some(400 | 413 | 422))
+}
+
 /// The error for a module that has no API key. No other object would get a vector either.
 fn missing_module_key_error(reason: &str) -> Option<Error> {
     if !reason.contains("no api key found") {
@@ -128,21 +144,32 @@ fn http_status_in_text(text: &str) -> Option<u16> {
     })
 }
 
-/// The transient error for a batch with objects that must be sent again later.
-pub(in crate::weaviate) fn error_if_postponed(outcomes: &[ObjectWriteOutcome]) -> Option<Error> {
-    let reasons: Vec<&String> = outcomes
+/// The transient error for a batch with objects that must be sent again later. `key_at` returns the key of the object at
+/// a position in `outcomes`.
+pub(in crate::weaviate) fn error_if_postponed<'a>(
+    outcomes: &[ObjectWriteOutcome],
+    key_at: impl FnOnce(usize) -> &'a Key,
+) -> Option<Error> {
+    let postponed: Vec<(usize, &String)> = outcomes
         .iter()
-        .filter_map(|outcome| match outcome {
-            ObjectWriteOutcome::Postponed(reason) => Some(reason),
+        .enumerate()
+        .filter_map(|(position, outcome)| match outcome {
+            ObjectWriteOutcome::Postponed(reason) => Some((position, reason)),
             _ => None,
         })
         .collect();
-    let reason = reasons.first()?;
-    let objects = counted(reasons.len() as u64, "object");
+    let (position, reason) = postponed.first()?;
+    let objects = match postponed.len() {
+        1 => format!("object {}", key_at(*position)),
+        count => counted(count as u64, "object"),
+    };
     let error = Error::transient(format!(
         "the server cannot compute the vectors of {objects} now: {reason}"
     ));
-    Some(error.with_hint("check the service behind the vectorizer module, then resume"))
+    Some(error.with_hint(
+        "check the service behind the vectorizer module, then resume; if it works for other texts, \
+         see docs/howto/embedding-model.md#if-the-model-refuses-a-text",
+    ))
 }
 
 /// The text for a panic in a module. Then the whole batch has failed, and not only the objects that are named.
@@ -369,6 +396,30 @@ mod tests {
         ] {
             let error = outcomes_from_grpc_reply(&failures(&[(0, reason)]), 9).unwrap_err();
             assert!(error.is_transient(), "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_model_refuses_a_text_unless_the_status_names_another_cause() {
+        for (reason, expected) in [
+            ("failed to vectorize batch of objects: too long", true),
+            ("connection to Ollama API failed with error: too long", true),
+            (
+                "connection to Cohere failed with status: 400 error: x",
+                true,
+            ),
+            ("connection to Cohere failed with status: 413", true),
+            (
+                "connection to Cohere failed with status: 401 error: x",
+                false,
+            ),
+            (
+                "connection to Cohere failed with status: 404 error: x",
+                false,
+            ),
+            ("no such prop with name 'status' found in class 'A'", false),
+        ] {
+            assert_eq!(is_refused_by_model(reason), expected, "{reason}");
         }
     }
 

@@ -419,7 +419,7 @@ impl CollectionSink {
             .iter()
             .filter(|outcome| **outcome == ObjectWriteOutcome::Accepted)
             .count();
-        let postponed = error_if_postponed(&outcomes);
+        let postponed = error_if_postponed(&outcomes, |at| batch.request.key(range.start + at));
         if accepted < outcomes.len() && postponed.is_none() {
             // The server may also refuse an object because the class is not loaded yet.
             let ready = self.client.fail_if_any_node_loading("").await;
