@@ -2,13 +2,16 @@
 
 A container has a read-only root with one program, the host's libraries, and its volumes. The image of elysiactl gets the
 variables and the working folder of the Containerfile. A pod whose secret is missing stays pending, as on a real node.
+The API server gets the logs from here, and a container has none before it has started.
 """
 
 import base64
 import contextlib
+import http.server
 import os
 import re
 import signal
+import ssl
 import subprocess
 import threading
 import time
@@ -18,6 +21,8 @@ from manual import ROOT
 IMAGE = (ROOT / "deploy/container/Containerfile").read_text().split("\nFROM scratch\n")[1]
 IMAGE_VARIABLES = dict(pair.split("=") for pair in re.search(r"^ENV (.*)", IMAGE, re.MULTILINE)[1].split())
 IMAGE_FOLDER = re.search(r"^WORKDIR (.*)", IMAGE, re.MULTILINE)[1]
+# The time between the scheduling of a pod and the start of its first container.
+CREATION_SECONDS = 1
 
 
 def expanded(text, variables):
@@ -34,6 +39,20 @@ def project(folder, files):
         (folder / name).symlink_to(f"..data/{name}")
 
 
+class Logs(http.server.BaseHTTPRequestHandler):
+    """Answers `GET /containerLogs/NAMESPACE/POD/CONTAINER` with the pod's output so far."""
+
+    def do_GET(self):
+        log = self.server.folder / f"{self.path.split('/')[3]}.log"
+        status, text = (200, log.read_bytes()) if log.exists() else (400, b"the container is waiting to start: ContainerCreating")
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(text)
+
+    def log_message(self, *_):
+        pass
+
+
 class Kubelet:
     """`variables` are added to every container. The output of a pod is in `folder`, as `NAME.log`."""
 
@@ -46,11 +65,26 @@ class Kubelet:
         self.watcher = threading.Thread(target=self.watch)
 
     def __enter__(self):
+        self.register_node()
         self.watcher.start()
         return self
 
+    def register_node(self):
+        self.logs = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Logs)
+        self.logs.folder = self.folder
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.api.certificate, self.api.certificate.with_suffix(".key"))
+        self.logs.socket = tls.wrap_socket(self.logs.socket, server_side=True)
+        threading.Thread(target=self.logs.serve_forever).start()
+        status = {
+            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": self.logs.server_port}},
+        }
+        self.api.call("POST", "nodes", {"metadata": {"name": "node"}, "status": status})
+
     def __exit__(self, *_):
         self.has_stopped.set()
+        self.logs.shutdown()
         self.watcher.join()
         for name, thread in self.threads.items():
             self.kill(name)
@@ -139,6 +173,7 @@ class Kubelet:
         spec = pod["spec"]
         self.api.call("POST", f"{path}/binding", {"metadata": {"name": pod["metadata"]["name"]}, "target": {"name": "node"}})
         volumes = {volume["name"]: self.make_volume(pod, volume) for volume in spec["volumes"]}
+        self.has_stopped.wait(CREATION_SECONDS)
         self.api.call("PATCH", f"{path}/status", {"status": {"phase": "Running"}})
         status = {"phase": "Succeeded"}
         for kind, member in (("initContainers", "initContainerStatuses"), ("containers", "containerStatuses")):

@@ -7,6 +7,7 @@ runs the pods, so no image is built. conda-forge has the programs in `etcd`, `ku
 """
 
 import argparse
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -21,7 +22,7 @@ import tempfile
 import textwrap
 from pathlib import Path
 
-from cluster import Cluster, must, started, wait_until
+from cluster import Cluster, call, must, started, wait_until
 from kubelet import Kubelet
 from manual import ROOT, blocks, replaced
 from server import Server
@@ -34,17 +35,10 @@ WITH_KEY = {
     "AUTHENTICATION_APIKEY_USERS": "root",
 }
 CONTROLLERS = "job,cronjob,serviceaccount,garbagecollector,resourcequota,namespace,pvc-protection,root-ca-cert-publisher"
-# `kubectl logs` needs a real kubelet, so the shell waits for the end of the Job instead. A new namespace gets its rules at once.
+# Each line of the page runs as it stands. A warning is an error, and a new namespace gets its rules at once.
 SHELL = """
 set -euo pipefail
 kubectl() {
-  if [[ ${3:-} == logs ]]; then
-    local place="$1 $2" job=${5#job/}
-    command kubectl $place wait "job/$job" '--for=jsonpath={.status.conditions[0].type}' --timeout=2m
-    command kubectl $place get "job/$job" -o 'jsonpath=result: {.status.conditions[0].type}{"\\n"}'
-    cat "$PODS/$job"-*.log && rm "$PODS/$job"-*.log
-    return
-  fi
   command kubectl --warnings-as-errors "$@"
   if [[ $* == 'create namespace '* ]]; then
     kubectl label namespace "$3" pod-security.kubernetes.io/warn=restricted
@@ -75,6 +69,7 @@ class ApiServer:
             "bind-address": "127.0.0.1",
             "advertise-address": "127.0.0.1",
             "endpoint-reconciler-type": "none",
+            "kubelet-preferred-address-types": "InternalIP",
             "secure-port": self.port,
             "cert-dir": self.folder,
             "token-auth-file": tokens,
@@ -141,7 +136,7 @@ class Reader:
     def run(self, lines):
         """Returns the output of lines that must succeed."""
         variables = {"PATH": f"{self.api.programs}:{os.environ['PATH']}", "HOME": self.api.folder}
-        variables |= {"KUBECONFIG": self.api.kubeconfig, "PODS": self.kubelet.folder}
+        variables |= {"KUBECONFIG": self.api.kubeconfig}
         command = ["bash", "-c", SHELL + replaced(lines, self.words)]
         ended = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, text=True, check=False)
         assert ended.returncode == 0, f"{lines}\n{ended.stdout}{ended.stderr}"
@@ -167,18 +162,64 @@ class Reader:
         profile.write_text(replaced(profile.read_text(), self.words))
         self.write_kustomization(kustomization)
         said = self.run(first)
-        assert "result: SuccessCriteriaMet" in said and "1 kept" in said and "warning" not in said, said
+        assert self.has_succeeded("first") and "1 kept" in said and "warning" not in said, said
 
     def run_job(self, words):
         """Returns the output of another command of the program, which must succeed."""
-        said = self.run(blocks(PAGE, "Run other commands")[0].replace('["status"]', json.dumps(shlex.split(words))))
-        assert "result: SuccessCriteriaMet" in said, said
+        lines = blocks(PAGE, "Run other commands")[0].replace('["status"]', json.dumps(shlex.split(words)))
+        *run, delete = lines.splitlines()
+        said = self.run("\n".join(run))
+        assert self.has_succeeded("status"), said
+        assert "ownerReferences" not in self.job("status")["metadata"], "the CronJob would count this Job as a backup"
+        self.run(delete)
         return said
 
-    def wait_for(self, job):
-        said = self.run(f"kubectl -n backups logs -f job/{job}")
-        assert "result: SuccessCriteriaMet" in said, said
-        return said
+    def job(self, name):
+        return json.loads(self.run(f"kubectl -n backups get job {name} -o json"))
+
+    def has_succeeded(self, name):
+        """Waits for the end of a Job."""
+        wait_until(f"{name} does not end", lambda: self.job(name)["status"].get("conditions"), seconds=600)
+        return self.job(name)["status"]["conditions"][0]["type"] == "SuccessCriteriaMet"
+
+    def objects(self, collection):
+        """The objects of a collection without its name and their times. A missing collection has none."""
+        path = f"objects?class={collection}&limit={OBJECTS + 1}&include=vector"
+        _, reply = call(self.weaviate.port(1), "GET", path, key=self.weaviate.key)
+        return {it["id"]: (it["properties"], it["vector"]) for it in (reply or {}).get("objects", [])}
+
+    def evict_while_restoring(self, job):
+        """Evicts the running pods of a Job when some objects are restored, and others are not."""
+        wait_until("the restore does not start", lambda: self.objects("Restored"))
+        path = f"namespaces/{self.name}/pods"
+        pods = self.api.call("GET", f"{path}?labelSelector=job-name={job}&fieldSelector=status.phase=Running")["items"]
+        assert pods and len(self.objects("Restored")) < OBJECTS
+        for name in (pod["metadata"]["name"] for pod in pods):
+            self.api.call("POST", f"{path}/{name}/eviction", {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
+
+    def compare_and_delete_restored(self):
+        assert len(self.objects("Restored")) == OBJECTS and self.objects("Restored") == self.objects("Article")
+        must(self.weaviate.port(1), "DELETE", "schema/Restored", key=self.weaviate.key)
+
+
+@contextlib.contextmanager
+def slow_pods(kubelet):
+    """Leaves time for an eviction, and shortens the wait of the next pod for the evicted one."""
+    usual = kubelet.variables
+    kubelet.variables = usual | {"ELYSIACTL_RATE": "20/s", "ELYSIACTL_BATCH_SIZE": "5", "ELYSIACTL_TIMEOUT": "10s"}
+    yield
+    kubelet.variables = usual
+
+
+def restore_through_an_eviction(reader):
+    with slow_pods(reader.kubelet), concurrent.futures.ThreadPoolExecutor() as pool:
+        eviction = pool.submit(reader.evict_while_restoring, "restore")
+        said = reader.run(blocks(PAGE, "Restore")[0])
+        eviction.result()
+    assert reader.has_succeeded("restore") and re.search("done: restore .* verified", said), said
+    job = reader.job("restore")
+    assert "activeDeadlineSeconds" not in job["spec"] and "ownerReferences" not in job["metadata"], job
+    reader.compare_and_delete_restored()
 
 
 def recover_as_status_says(reader):
@@ -190,21 +231,37 @@ def recover_as_status_says(reader):
 
 def see_an_unfinished_job(reader):
     """A backup loses its pod and its Job. The Job for other commands shows the backup as unfinished."""
-    start = blocks(PAGE, "Run other commands")[0].split("\nkubectl -n backups logs")[0]
+    start = blocks(PAGE, "Run other commands")[0].split("\nkubectl -n backups wait")[0]
     reader.run(start.replace("job status", "job slow").replace('["status"]', '["col", "backup", "--rate", "2/s", "-v"]'))
     wait_until("the backup does not start", lambda: any("%" in log.read_text() for log in reader.kubelet.folder.glob("slow-*.log")))
-    reader.run('kubectl -n backups delete job slow --cascade=foreground; rm "$PODS"/slow-*.log')
+    reader.run("kubectl -n backups delete job slow --cascade=foreground")
+    for log in reader.kubelet.folder.glob("slow-*.log"):
+        log.unlink()
     assert re.search(r"backup +Article", reader.run_job("jobs ls --unfinished"))
     said = reader.run(blocks(PAGE, "Run other commands")[0])
     assert "none is unfinished" not in said and "can restore Article" in said, said
 
 
 def back_up_in_shares(reader):
+    """Returns the name of the archive."""
     reader.write_kustomization(blocks(PAGE, "One collection in several pods")[0])
     reader.run("kubectl apply -k .")
-    reader.wait_for("weaviate-finish")
-    reader.run('kubectl delete -k .; rm "$PODS"/weaviate-shares-*.log')
+    assert reader.has_succeeded("weaviate-finish")
+    said = reader.run("kubectl -n backups logs job/weaviate-finish; kubectl delete -k .")
     assert len(re.findall(rf"Article .* {OBJECTS} .* verified", reader.run_job("backups ls"))) == 2
+    return re.search(r"Article_full_\w+", said)[0]
+
+
+def restore_in_shares(reader, archive):
+    kustomization = blocks(PAGE, "One collection in several pods")[1]
+    reader.write_kustomization(re.sub(r"Article_full_\w+", archive, kustomization))
+    with slow_pods(reader.kubelet):
+        reader.run("kubectl apply -k .")
+        reader.evict_while_restoring("weaviate-shares")
+        assert reader.has_succeeded("weaviate-finish")
+    said = reader.run("kubectl -n backups logs -l job-name=weaviate-shares --tail=-1; kubectl delete -k .")
+    assert re.search("done: restore .* verified", said), said
+    reader.compare_and_delete_restored()
 
 
 def drill_on(reader, second):
@@ -217,7 +274,7 @@ def drill_on(reader, second):
     kustomization = re.sub(r"configMapGenerator:\n(  .*\n)*", "", kustomization)
     reader.write_kustomization(f'{kustomization}{indent}- {{name: ARCHIVES, value: "s3://my-bucket/weaviate"}}\n')
     said = reader.run(first.replace("first", "drill"))
-    assert "result: SuccessCriteriaMet" in said and "passed" in said, said
+    assert reader.has_succeeded("drill") and "passed" in said, said
 
 
 def start_weaviate(stack, binary, folder, port, key):
@@ -263,10 +320,12 @@ def main():
             on_volume, in_bucket = (Reader(f"{name}-{place}", kubelet, servers[name]) for place in ("volume", "bucket"))
             on_volume.set_up(has_bucket=False)
             recover_as_status_says(on_volume)
+            restore_through_an_eviction(on_volume)
             print(f"{name}: a volume passed", flush=True)
             in_bucket.set_up(has_bucket=True)
             recover_as_status_says(in_bucket)
-            back_up_in_shares(in_bucket)
+            restore_through_an_eviction(in_bucket)
+            restore_in_shares(in_bucket, back_up_in_shares(in_bucket))
             see_an_unfinished_job(in_bucket)
             drill_on(in_bucket, next(server for server in servers.values() if server is not servers[name]))
             print(f"{name}: a bucket, shares and a drill passed", flush=True)

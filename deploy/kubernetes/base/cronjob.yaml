@@ -44,6 +44,8 @@ spec:
           containers:
             - name: elysiactl
               image: elysiactl
+              # `kubectl describe pod` then shows the error and its hint.
+              terminationMessagePolicy: FallbackToLogsOnError
               args: ["col", "backup"]
               env:
                 - name: WEAVIATE_URL

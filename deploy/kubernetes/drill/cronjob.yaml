@@ -42,6 +42,8 @@ spec:
           containers:
             - name: elysiactl
               image: elysiactl
+              # `kubectl describe pod` then shows the error and its hint.
+              terminationMessagePolicy: FallbackToLogsOnError
               # A pod has no state from earlier ones. --restart deletes the scratch collections that a killed one has left.
               args: ["backups", "drill", "--from", "$(ARCHIVES)", "--replication-factor", "1", "--restart"]
               env:

@@ -1,4 +1,4 @@
-# The last step. This Job is complete if the backup is, however the pods of the shares have ended.
+# The last step. This Job is complete if the backup or the restore is, however the pods of the shares have ended.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -27,6 +27,7 @@ spec:
         - name: wait
           image: registry.k8s.io/kubectl:v1.34.3
           command: ["kubectl", "wait", "job/weaviate-shares", "--for=jsonpath={.status.conditions[0].type}", "--timeout=40h"]
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

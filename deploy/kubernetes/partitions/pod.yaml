@@ -21,6 +21,8 @@ spec:
       containers:
         - name: elysiactl
           image: elysiactl
+          # `kubectl describe pod` then shows the error and its hint.
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
             - name: ELYSIACTL_API_KEY_FILE
               value: /run/secrets/weaviate/key

@@ -13,9 +13,10 @@ use crate::commands::driver::checkpoint::{
     take_over_log, wait_for_previous_owner, with_lease_check,
 };
 use crate::commands::driver::partitioned::{PartitionedJobShares, whole_job_log_name};
+use crate::commands::inventory::format_to_minute;
 use crate::commands::live::identity::check_server_address_unchanged;
-use crate::commands::recorded::named;
 use crate::commands::recorded::notes::ARCHIVE;
+use crate::commands::recorded::{RecordedJob, named};
 use crate::commands::request::{Partition, Request, Task, Work};
 use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};
 use crate::commands::session::{Outcome, Session, Unfinished, outcome_of_finished_job};
@@ -371,7 +372,7 @@ impl<'a> PartitionTask<'a> {
                 }
             }
         }
-        session.emit_note(&format!("job {} is finished already", job.job));
+        session.emit_note(&finished_job_note(job));
         let outcome = Outcome {
             archive,
             ..outcome_of_finished_job(session, job)?
@@ -398,6 +399,19 @@ impl<'a> PartitionTask<'a> {
             format!("the job with the run id `{id}` was cancelled"),
         )
     }
+}
+
+/// The note about a `job` that has finished before. Its kind and its end show if a run id was used a second time.
+fn finished_job_note(job: &State) -> String {
+    let recorded = RecordedJob::of(job);
+    let ended = recorded
+        .updated_at()
+        .map_or(job.updated.clone(), format_to_minute);
+    format!(
+        "job {} is finished already: it is a {} that ended at {ended}",
+        job.job,
+        recorded.kind().noun()
+    )
 }
 
 /// Adds a hint on how to start a partitioned job over, if the error is a mismatch or a damaged journal and already has

@@ -125,3 +125,17 @@ fn every_variable_in_deploy_sets_a_flag() {
     }
     assert!(count > 5, "{count} variables");
 }
+
+#[test]
+fn every_kubernetes_container_reports_its_last_lines_after_a_failure() {
+    let mut containers = 0;
+    for (path, text) in all() {
+        if path.starts_with("deploy/kubernetes/") {
+            let images = text.matches(" image: ").count();
+            let policy = "terminationMessagePolicy: FallbackToLogsOnError";
+            assert_eq!(text.matches(policy).count(), images, "{path}");
+            containers += images;
+        }
+    }
+    assert!(containers >= 4, "{containers} containers");
+}

@@ -307,6 +307,37 @@ fn the_last_kubernetes_job_succeeds_only_when_every_share_is_done() {
     world.assert_equal("Article", "ArticleCopy");
 }
 
+#[test]
+#[ignore = "thorough"]
+fn a_kubernetes_restore_in_shares_is_not_mistaken_for_the_backup_with_its_run_id() {
+    let world = world();
+    let run = |manifest: &str, variables: &str| {
+        let line = container_line(&read(&format!("deploy/kubernetes/{manifest}")));
+        let line = format!("export RUN_ID=one ELYSIACTL_OUTPUT=backups {variables}; {line}");
+        start(shell(&world, &line)).wait()
+    };
+    let run_shares = |manifest: &str, variables: &str| {
+        for index in 0..8 {
+            run(
+                manifest,
+                &format!("{variables} JOB_COMPLETION_INDEX={index}"),
+            )
+            .succeeds();
+        }
+    };
+
+    run_shares("partitions/shares.yaml", "COLLECTION=Article");
+    let backup = run("partitions/finish.yaml", "").succeeds();
+    backup.assert_says("is finished already: it is a backup that ended at 20");
+    run("restore-partitions/finish.yaml", "").exits(Exit::NotFound);
+
+    let variables = format!("COLLECTION=Restored ARCHIVE='{}'", backup.path().display());
+    run_shares("restore-partitions/shares.yaml", &variables);
+    let restore = run("restore-partitions/finish.yaml", "").succeeds();
+    restore.assert_says("it is a restore that ended at 20");
+    world.assert_equal("Article", "Restored");
+}
+
 /// A batch script with these arguments, in a process group of its own.
 fn batch_script(world: &World, path: &str, words: &str, restarts: usize) -> Command {
     let mut command = shell(world, &read(path));
