@@ -7,6 +7,7 @@
 mod blocks;
 mod commands;
 mod deploy;
+mod example;
 mod figures;
 mod image;
 mod link;
