@@ -27,6 +27,7 @@ pub(crate) enum Flag {
     From(String),
     Ids(String),
     InsecureSkipVerify,
+    Json,
     /// `--latest`, followed by these collections.
     Latest(Vec<String>),
     Merge,
@@ -113,6 +114,7 @@ impl Flag {
             Flag::From(_) => "from",
             Flag::Ids(_) => "ids",
             Flag::InsecureSkipVerify => "insecure-skip-verify",
+            Flag::Json => "json",
             Flag::Latest(_) => "latest",
             Flag::Merge => "merge",
             Flag::Moved => "moved",

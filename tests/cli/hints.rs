@@ -86,7 +86,10 @@ fn deletions_take_no_pattern_and_a_copy_takes_one_for_all() {
             .run(&format!("col {verb} Art* --force"))
             .exits(Exit::Usage)
             .stderr;
-        assert_has(&said, &["take no pattern", "col ls 'Art*'", "@FILE"]);
+        assert_has(
+            &said,
+            &["take no pattern", "col ls 'Art*' --json", "@names.txt"],
+        );
     }
     let said = world
         .run("col copy --all --to : --name-suffix Copy")

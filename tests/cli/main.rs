@@ -17,6 +17,7 @@ mod contact;
 mod conversions;
 mod copies;
 mod cron;
+mod deletion_hints;
 mod demo;
 mod diff;
 mod dry_runs;

@@ -15,7 +15,7 @@ use crate::commands::request::EncryptTo;
 use crate::commands::{ClearInactive, ClearMethod, Unfinished};
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, is_pattern};
-use crate::printed;
+use crate::printed::{self, Flag};
 
 /// The settings for the backup that `--backup-to` makes before a command deletes data.
 pub(super) struct PreDeletionBackupSettings {
@@ -115,8 +115,9 @@ fn refuse_if_protected(names: &[String], protect: &[String]) -> Result<Vec<Colle
         if is_pattern(name) {
             let message = format!("`{name}` is a pattern, and deletions take only names");
             return Err(usage_error_nothing_changed(message).with_hint(format!(
-                "deletions take no pattern; list the matches with `{}`, then pass their names, or a file with them as @FILE",
-                printed::col_ls().operands([name.clone()])
+                "deletions take no pattern; list the matches with `{} | jq -r '.collection // empty' > names.txt`, \
+                 check that file, and pass @names.txt",
+                printed::col_ls().operands([name.clone()]).with([Flag::Json])
             )));
         }
         refuse_protected(name, protect)?;

@@ -240,16 +240,17 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
         (None, _) => return Err(unknown(&name, at, properties)),
     };
 
-    let operand = |value: &Value| match order {
-        None => Err(Mistake::new(
-            at,
-            format!("`{name}` has the type {type_name}, which cannot be compared"),
-        )
-        .with_hint("only `is null` and `is not null` work with this type")),
-        Some(order) => Operand::of(order, &value.literal).ok_or_else(|| {
+    let operand = |value: &Value| {
+        let Some(order) = order else {
+            let what = format!("`{name}` has the type {type_name}, which cannot be compared");
+            let hint = "only `is null` and `is not null` work with this type; to select by its value, list the ids \
+                        and pass --ids, as in docs/howto/clear.md#delete-some-objects";
+            return Err(Mistake::new(at, what).with_hint(hint));
+        };
+        Operand::of(order, &value.literal).ok_or_else(|| {
             let what = format!("`{name}` has the type {type_name}, and this value has not");
             Mistake::new(value.at, what).with_hint(format!("write {}", order.example()))
-        }),
+        })
     };
 
     let check = match &check {

@@ -56,6 +56,29 @@ duplicates() {
   import_as_application notes.csv --schema notes.schema.json
 }
 
+# Passage 11 refers to a deleted guide, 12 to that and a kept one, and 13 to none.
+orphans() {
+  local id=00000000-0000-4000-8000-0000000000
+  local gone="{\"beacon\": \"weaviate://localhost/Guide/${id}01\"}" kept="{\"beacon\": \"weaviate://localhost/Guide/${id}02\"}"
+  cat > guides.schema.json << 'END'
+[{"class": "Guide", "vectorizer": "none", "properties": []},
+ {"class": "Passage", "vectorizer": "none", "properties": [{"name": "ofGuide", "dataType": ["Guide"]}]}]
+END
+  cat > guides.jsonl << END
+{"class": "Guide", "id": "${id}01", "properties": {}}
+{"class": "Guide", "id": "${id}02", "properties": {}}
+{"class": "Passage", "id": "${id}11", "properties": {"ofGuide": [$gone]}}
+{"class": "Passage", "id": "${id}12", "properties": {"ofGuide": [$gone, $kept]}}
+{"class": "Passage", "id": "${id}13", "properties": {}}
+END
+  import_as_application guides.jsonl --schema guides.schema.json
+  elysiactl col clear Guide --ids "${id}01" --force
+}
+
+no_orphans() {
+  [ "$(elysiactl col backup Passage -o - -q | jq -c '[.objects[].id[-2:]]')" = '["12","13"]' ]
+}
+
 broken_lines() {
   printf '%s\n' '{"id": "00000000-0000-4000-8000-000000000001", "properties": {"text": "Sow in March."}, "vector": [1, 0]}' \
     '{"id": "00000000-0000-4000-8000-000000000002", "properties": {"text": "Wat' \
