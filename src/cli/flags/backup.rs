@@ -158,7 +158,7 @@ pub(crate) struct ArchiveFlags {
     /// Name of the cluster in the archives, if its address may change [default: the address]
     #[arg(long, value_name = "LABEL")]
     pub cluster_label: Option<String>,
-    /// Size of the files in a folder archive; each worker holds one in memory
+    /// Size of the files in a folder archive; a file can be one batch larger, and each worker holds one in memory
     #[arg(long, value_name = "SIZE", default_value = "3MB", value_parser = values::size)]
     pub part_size: u64,
     /// Let the files' Unix group read the archive: modes 0640 and 0750 instead of 0600 and 0700

@@ -141,6 +141,11 @@ fn error_from_reply(
         RefusalReason::Full => error(Kind::Exhausted, "the bucket or the store is full")
             .with_hint("free space in the store, or raise its quota"),
         RefusalReason::Transient => Error::transient(format!("{doing}: {answered}{code}")),
+        // A file holds whole batches, so --part-size alone may not make it small enough.
+        RefusalReason::Unknown if reply.status == 413 => error(Kind::Failed, &answered).with_hint(
+            "raise the limit on the size of requests in the store's proxy, then resume; or repeat a backup's command \
+             with --resume and a smaller --part-size and --batch-size",
+        ),
         RefusalReason::Directory | RefusalReason::Unknown if reply.status == 404 => {
             Error::new(Kind::NotFound, format!("{doing}: not found"))
         }

@@ -55,6 +55,21 @@ fn a_request_that_arrives_too_late_is_sent_again() {
 }
 
 #[test]
+fn a_proxy_that_limits_uploads_is_named_with_the_flags_for_smaller_files() {
+    let world = World::with_objects(3);
+    let store = ObjectStore::start();
+    let too_large = StoreFault::Answer(413, "<html>413 Request Entity Too Large</html>");
+    store.fail(move |_, path| is_part(path).then_some(too_large));
+    let ended = run(&world, &store, BACKUP, &[]).exits_with_code(1);
+    ended.assert_says("in the store's proxy");
+    ended.assert_says("--resume and a smaller --part-size and --batch-size");
+
+    store.heal();
+    let words = format!("{BACKUP} --part-size 1kB --batch-size 1");
+    run(&world, &store, &words, &[]).succeeds();
+}
+
+#[test]
 fn a_wrong_clock_is_final_only_at_the_first_contact() {
     let world = World::with_objects(3);
     let store = ObjectStore::start();
