@@ -30,7 +30,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub node_url: Vec<String>,
     /// Give up after this time without progress; 0 retries forever
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::wait_limit)]
     pub retry_for: Duration,
     /// Have the server index the missed objects again; only update times change
     #[arg(long, help_heading = "Repair")]

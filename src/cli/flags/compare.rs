@@ -41,7 +41,7 @@ pub(crate) struct DiffArgs {
     #[arg(long)]
     pub skip_inactive: bool,
     /// Give up after this time without progress; 0 retries forever
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::wait_limit)]
     pub retry_for: Duration,
     /// Also compare the roles, users and role assignments
     #[arg(long)]
@@ -81,7 +81,7 @@ pub(crate) struct VerifyArgs {
     #[arg(long, requires = "live")]
     pub skip_inactive: bool,
     /// Give up after this time without progress; 0 retries forever [default: 15m]
-    #[arg(long, value_name = "TIME", value_parser = values::duration, requires = "live")]
+    #[arg(long, value_name = "TIME", value_parser = values::wait_limit, requires = "live")]
     pub retry_for: Option<Duration>,
     /// Write new checksums into an archive that was edited on purpose
     #[arg(long, conflicts_with = "live")]

@@ -198,7 +198,7 @@ pub struct ConnectionArgs {
     pub timeout: Option<Timeouts>,
     /// Wait this long for a server that is not up yet; 0 waits forever [default: --retry-for for jobs, 4s for other
     /// commands]
-    #[arg(long, global = true, value_name = "TIME", value_parser = values::duration)]
+    #[arg(long, global = true, value_name = "TIME", value_parser = values::wait_limit)]
     pub wait_for_server: Option<Duration>,
     /// Protocol for reading and writing objects
     #[arg(long, global = true, value_enum, value_name = "PROTOCOL", default_value_t = Transport::Auto)]

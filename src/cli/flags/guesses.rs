@@ -7,6 +7,7 @@ use clap::error::{ContextKind, ErrorKind};
 
 use super::draft::DraftCommandLine;
 use super::suggestions::is_safe_to_suggest;
+use super::values::parse_time_or_age;
 use super::{Environment, error_context_text};
 use crate::printed::quoted;
 
@@ -138,6 +139,11 @@ pub(super) fn hint_for_misplaced_name(
     };
     let line = DraftCommandLine::of(words, environment)?;
     match error.kind() {
+        ErrorKind::ArgumentConflict
+            if is_about("--latest") && (is_about("--at ") || is_about("--run ")) =>
+        {
+            Some("leave out --latest; --at and --run also take the names of collections".to_owned())
+        }
         ErrorKind::ArgumentConflict if is_about("[FILE]") => hint_for_argument_beside_all(&line),
         ErrorKind::MissingRequiredArgument if is_about("--to ") => hint_for_named_copy(&line),
         _ => None,
@@ -149,11 +155,26 @@ fn hint_for_argument_beside_all(line: &DraftCommandLine<'_>) -> Option<String> {
     if line.path != "col restore" || !line.is_on_command_line("all") {
         return None;
     }
-    let word = quoted(line.positional_arguments().first()?);
+    let words = line.positional_arguments();
+    let date = line.typed_or_environment_value("at");
+    if let Some(hint) = date.and_then(|it| hint_for_unquoted_time(&it, &words)) {
+        return Some(hint);
+    }
+    let word = quoted(words.first()?);
     Some(format!(
         "if that is the folder or the bucket with the archives, write --from {word}; \
          to restore only some collections, write --latest in the place of --all"
     ))
+}
+
+/// The hint for `--at DATE` if one of the other `words` is a time of day, which the shell has split from that `date`.
+pub(in crate::cli) fn hint_for_unquoted_time(date: &str, words: &[String]) -> Option<String> {
+    let mut wholes = words
+        .iter()
+        .filter(|it| it.contains(':'))
+        .map(|time| format!("{date} {time}"));
+    let whole = wholes.find(|it| parse_time_or_age(it).is_ok())?;
+    Some(format!("put the time in quotes: --at \"{whole}\""))
 }
 
 /// The hint for `col copy OLD --name NEW` without `--to`; `None` for any other command line.

@@ -42,7 +42,7 @@ pub struct TuningArgs {
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = values::size)]
     pub max_memory: u64,
     /// Give up after this time without progress; 0 retries forever
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = values::wait_limit)]
     pub retry_for: Duration,
     /// After a signal, wait this long for running requests
     #[arg(long, value_name = "TIME", default_value = "20s", value_parser = values::duration)]

@@ -18,7 +18,7 @@ mod environment;
 #[cfg(test)]
 mod fuzz_tests;
 pub mod globals;
-mod guesses;
+pub(super) mod guesses;
 mod help;
 pub mod job;
 pub mod job_commands;

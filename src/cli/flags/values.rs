@@ -26,6 +26,11 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     })
 }
 
+/// A duration that limits a wait, where `0` waits forever.
+pub(super) fn wait_limit(text: &str) -> Result<Duration, String> {
+    duration(text).map_err(|message| format!("{message}; 0 has no limit"))
+}
+
 /// A duration above zero.
 pub fn positive_duration(text: &str) -> Result<Duration, String> {
     match duration(text)? {

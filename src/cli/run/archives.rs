@@ -9,6 +9,7 @@ use crate::catalog::{Entry, REJECTS};
 use crate::cli::flags::Command;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
+use crate::cli::flags::guesses::hint_for_unquoted_time;
 use crate::cli::flags::restore::{
     ArchiveChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
 };
@@ -247,11 +248,22 @@ impl CommandContext {
         let chosen =
             run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
                 .await;
-        let chosen = chosen.map_err(|error| self.add_name_suggestion_to_hint(error))?;
+        let chosen = chosen.map_err(|error| match self.hint_for_split_time(args) {
+            Some(hint) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => {
+                error.with_hint(hint)
+            }
+            _ => self.add_name_suggestion_to_hint(error),
+        })?;
         for warning in &chosen.warnings {
             self.screen.event(&Event::Warning(warning));
         }
         Ok(chosen)
+    }
+
+    /// The hint for a restore that has taken the time of day of `--at` for a collection.
+    fn hint_for_split_time(&self, args: &RestoreArgs) -> Option<String> {
+        let date = self.line.given_flag_values("at")?.pop()?;
+        hint_for_unquoted_time(date.to_str()?, &args.files)
     }
 
     /// The paths of the archives that `--use-archive` names.

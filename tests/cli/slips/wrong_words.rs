@@ -253,6 +253,27 @@ fn a_flag_of_another_command_leads_to_the_words_of_this_one() {
 }
 
 #[test]
+fn a_slip_in_a_time_gets_its_correction() {
+    let world = filled(&["Note"]);
+    world.run("col backup Note").succeeds();
+    let quotes = "put the time in quotes: --at \"2999-02-03 09:00\"";
+    for (words, code, expected) in [
+        ("--all --at 2999-02-03 09:00", Exit::Usage, quotes),
+        ("Note --at 2999-02-03 09:00", Exit::NotFound, quotes),
+        ("vault --all --at 2999-02-03", Exit::Usage, "--from vault"),
+        ("--latest Note --at 1h", Exit::Usage, "leave out --latest"),
+        ("--latest --run latest", Exit::Usage, "leave out --latest"),
+        ("--all --retry-for forever", Exit::Usage, "0 has no limit"),
+        ("--all --wait-for-server x", Exit::Usage, "0 has no limit"),
+    ] {
+        let hint = hint(&world, &format!("col restore {words}"), code);
+        assert!(hint.contains(expected), "{words}: {hint}");
+    }
+    let hint = hint(&world, "col restore --all --grace forever", Exit::Usage);
+    assert!(!hint.contains("no limit"), "{hint}");
+}
+
+#[test]
 fn a_folder_with_a_subfolder_for_each_night_leads_to_the_last_one() {
     let world = filled(&["Article"]);
     for folder in [
