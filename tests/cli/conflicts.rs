@@ -289,7 +289,8 @@ fn an_unfinished_backup_that_is_too_old_starts_over() {
         .succeeds();
     assert!(
         ended.stderr.contains(&format!(
-            "warning: job {job} is too old to be resumed (--resume-within); the backup starts over"
+            "warning: job {job} is too old to be resumed (--resume-within); the backup starts over; \
+             if it needs several days, raise --resume-within"
         )),
         "{ended:#?}"
     );

@@ -195,7 +195,8 @@ impl BackupOperation<'_> {
         let state = &earlier.state;
         if self.is_too_old_to_resume(state)? {
             return Ok(Some(format!(
-                "job {} is too old to be resumed (--resume-within); the backup starts over",
+                "job {} is too old to be resumed (--resume-within); the backup starts over; \
+                 if it needs several days, raise --resume-within",
                 state.job
             )));
         }
