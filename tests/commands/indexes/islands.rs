@@ -189,3 +189,24 @@ fn a_job_names_an_unchecked_graph_only_after_an_outage() {
         assert_eq!(ended.has(UNCHECKED), !is_sampled, "{ended:#?}");
     }
 }
+
+#[test]
+fn one_note_names_the_vectors_that_were_only_partly_checked() {
+    let world = World::new(elysiactl::sandbox::Settings::default());
+    let vector = json!({"vectorizer": {"none": {}}, "vectorIndexType": "hnsw", "vectorIndexConfig": {"distance": "dot"}});
+    let schema = json!({"class": "Article", "vectorConfig": {"a": vector, "b": vector}});
+    world.store().create(&schema).unwrap();
+    let object = json!({"class": "Article", "vectors": {"a": [1, 2], "b": [3, 4]}});
+    support::send(
+        world.sandbox.addr(),
+        "POST",
+        "/v1/objects",
+        &object.to_string(),
+    );
+
+    let ended = world.run("col check Article").succeeds();
+    ended
+        .assert_has("searches by `a` and `b` were only partly checked")
+        .assert_has("restore the collection again");
+    assert_eq!(ended.words().matches(UNCHECKED).count(), 1, "{ended:#?}");
+}

@@ -36,11 +36,26 @@ impl IndexCheck<'_> {
     /// Notes that the graph of `index` gets no check for islands, unless there is no reason to expect any.
     pub(super) fn note_unchecked_graph(&self, index: &Index, why: &str) {
         if self.graph_doubt != GraphDoubt::None {
-            self.record_unchecked_part(format!(
-                "the paths of the HNSW graph were not checked for islands, because {why}; if the server has \
-                 crashed during a write, searches by {index} may miss objects"
-            ));
+            let mut unchecked = self.unchecked_graphs.lock();
+            let indexes = unchecked.entry(why.to_owned()).or_default();
+            indexes.insert(index.clone());
         }
+    }
+
+    /// One sentence for each reason why graphs have had no check for islands.
+    pub(super) fn describe_unchecked_graphs(&self) -> Vec<String> {
+        let describe = |(why, indexes): (&String, &BTreeSet<Index>)| {
+            let names = indexes.iter().map(|index| match index {
+                Index::Vector(name) if !name.is_empty() => format!("`{name}`"),
+                other => other.to_string(),
+            });
+            format!(
+                "searches by {} were only partly checked: an index is not checked for islands if {why}; only \
+                 if the server has crashed during a write, restore the collection again or copy it to a new name",
+                Vec::from_iter(names).join(" and ")
+            )
+        };
+        self.unchecked_graphs.lock().iter().map(describe).collect()
     }
 
     /// Notes that a large graph gets no check for islands, if that is so. With several shards, the other shards fill

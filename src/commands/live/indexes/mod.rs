@@ -240,6 +240,8 @@ pub(crate) struct IndexCheck<'a> {
     /// For each tenant and index, the cached size of its largest group of equal vectors; 0 if that group is harmless.
     duplicates: Mutex<BTreeMap<(Tenant, Index), usize>>,
     gaps: Mutex<CheckGaps>,
+    /// The graphs that get no check for islands, by the reason.
+    unchecked_graphs: Mutex<BTreeMap<String, BTreeSet<Index>>>,
     checked: AtomicU64,
     /// The number of objects that the progress display shows as checked, and their total if it is known.
     shown: Mutex<(u64, Option<u64>)>,
@@ -271,6 +273,7 @@ impl<'a> IndexCheck<'a> {
             object_reads: Semaphore::new(CONCURRENT_REQUESTS),
             given_up: Mutex::default(),
             gaps: Mutex::default(),
+            unchecked_graphs: Mutex::default(),
             duplicates: Mutex::default(),
             checked: AtomicU64::new(0),
             shown: Mutex::default(),
@@ -305,6 +308,7 @@ impl<'a> IndexCheck<'a> {
     /// What the index check has been unable to verify so far, as sentences for the user.
     pub fn describe_unchecked_parts(&self) -> CheckGaps {
         let mut gaps = self.gaps.lock().clone();
+        gaps.notes.extend(self.describe_unchecked_graphs());
         if self.checked_key_count() > 0 && self.has_unchecked_replicas() {
             let note = "the indexes of the replicas were not checked one by one; \
                 `elysiactl col check` does that with a --node-url for each node";
