@@ -89,7 +89,7 @@ impl BarLine {
 
 /// The columns that the progress of the current step needs in this `form`.
 fn columns_of(form: ProgressForm, run: &RunState) -> usize {
-    let wait = "waiting for 59m 59s".len();
+    let wait = "stalled for 59m 59s".len();
     if run.is_in_stage_without_counts() {
         return wait;
     }
@@ -214,7 +214,7 @@ mod tests {
                         "{}",
                         labels[3].progress
                     );
-                    assert!(labels[4].progress.contains("waiting for 12m"));
+                    assert!(labels[4].progress.contains("stalled for 12m"));
                     assert!(labels[5].progress.contains("stopping"));
                 }
             }

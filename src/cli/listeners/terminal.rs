@@ -302,7 +302,7 @@ mod tests {
             lines[2][1..].starts_with(" backup of `Article` ["),
             "{text}"
         );
-        assert!(text.ends_with("0/100  waiting for 7s"), "{text}");
+        assert!(text.ends_with("0/100  stalled for 7s"), "{text}");
         assert_eq!(lines.len(), 3);
     }
 
@@ -319,9 +319,9 @@ mod tests {
         commit(&terminal, 100);
         // The count stands still for longer than the link.
         assert!(after(20, 9).ends_with(" left in this step"));
-        assert!(after(1, 10).ends_with("100/1,000  waiting for 10s"));
+        assert!(after(1, 10).ends_with("100/1,000  stalled for 10s"));
         outage(&terminal);
-        assert!(after(5, 15).ends_with("100/1,000  waiting for 15s"));
+        assert!(after(5, 15).ends_with("100/1,000  stalled for 15s"));
         commit(&terminal, 200);
         assert!(after(0, 15).ends_with("200/1,000"));
         hands.forward(Duration::from_secs(1));

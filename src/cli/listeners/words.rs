@@ -278,7 +278,7 @@ impl ProgressForm {
         format: fn(Duration) -> String,
     ) -> Option<String> {
         if let Some(waited) = run.outage_wait_time(now) {
-            return Some(format!("waiting for {}", format(waited)));
+            return Some(format!("stalled for {}", format(waited)));
         }
         if run.is_in_stage_without_counts() {
             return Some(format!(

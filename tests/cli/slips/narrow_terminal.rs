@@ -71,7 +71,7 @@ fn after_a_silence_the_estimate_is_that_of_the_work_that_is_left() {
     let screen = shown(&world, backup);
 
     let bars = bars(&screen, "backup of");
-    let waited = bars.iter().rposition(|it| it.contains("waiting for"));
+    let waited = bars.iter().rposition(|it| it.contains("stalled for"));
     let after = &bars[waited.expect("the bar shows the wait") + 1..];
     assert!(after.iter().any(|it| it.contains("s left")), "{screen}");
     // About seven seconds of work are left.
