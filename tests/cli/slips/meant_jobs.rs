@@ -3,7 +3,7 @@
 use serde_json::Value;
 use support::program::{Exit, Moment, World};
 
-use super::{filled, printed, send};
+use super::{filled, hint, printed, send};
 
 const WRITE: (&str, &str) = ("POST", "/v1/batch/objects");
 const READ: (&str, &str) = ("GET", "/v1/objects");
@@ -14,13 +14,6 @@ fn interrupt(world: &World, words: &str, request: (&str, &str)) -> String {
     let slowly = format!("{words} --batch-size 1 --workers 1");
     world.run_killed(&slowly, 3, request, Moment::After);
     world.unfinished().unwrap()
-}
-
-#[track_caller]
-fn hint(world: &World, words: &str, code: Exit) -> String {
-    let said = world.run(words).exits(code).stderr;
-    let (_, hint) = said.split_once("hint: ").expect(&said);
-    hint.to_owned()
 }
 
 /// Requires that the command is refused, and that the first advice is to resume the `job`. Returns the hint.

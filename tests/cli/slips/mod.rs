@@ -21,7 +21,7 @@ use std::path::Path;
 
 use elysiactl::sandbox::{Activity, Settings, sample_id};
 use serde_json::{Value, json};
-use support::program::World;
+use support::program::{Exit, World};
 
 /// An empty server, and a folder with the files of `tests/data/shop`.
 fn shop() -> World {
@@ -75,6 +75,14 @@ fn use_profile(world: &World, rule: &str) {
         .replace("\"n\"", "\"~/n\"");
     std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
     std::fs::write(world.at("config/elysiactl/config.toml"), text).unwrap();
+}
+
+/// The hint of a command that ends with this exit code.
+#[track_caller]
+fn hint(world: &World, words: &str, code: Exit) -> String {
+    let said = world.run(words).exits(code).stderr;
+    let (_, hint) = said.split_once("hint: ").expect(&said);
+    hint.to_owned()
 }
 
 /// The first command in a text, between backticks, that begins with these words after the name of the program.

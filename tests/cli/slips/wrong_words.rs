@@ -3,15 +3,7 @@
 use serde_json::json;
 use support::program::{Exit, World};
 
-use super::{create_with_tenants, filled, send, use_profile};
-
-/// The hint of a command that ends with this exit code.
-#[track_caller]
-fn hint(world: &World, words: &str, code: Exit) -> String {
-    let said = world.run(words).exits(code).stderr;
-    let (_, hint) = said.split_once("hint: ").expect(&said);
-    hint.to_owned()
-}
+use super::{create_with_tenants, filled, hint, send, use_profile};
 
 #[test]
 fn a_target_after_an_archive_is_refused_in_any_spelling_before_a_write() {
