@@ -93,7 +93,7 @@ JOBS = {
 }
 # The most round trips that a job may take, by shape.
 LIMITS = {
-    "small": {"backup": 80, "verified-backup": 160, "verified-restore": 290, "merge": 360, "replace": 430, "check": 170, "copy": 260, "clear": 370},
+    "small": {"backup": 80, "verified-backup": 160, "restore": 100, "verified-restore": 290, "merge": 360, "replace": 430, "check": 170, "copy": 260, "clear": 370},
     "few": {"growing-backup": 110},
 }
 NEED_A_TARGET = {"merge", "replace", "clear", "growing-backup"}

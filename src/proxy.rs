@@ -1,8 +1,8 @@
 //! The proxy for an address, from the environment variables `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY` (in upper or
-//! lower case). `NO_PROXY` lists the hosts that are reached without one. The password of the proxy is sent but never
-//! printed. REST, gRPC and object stores all follow this rule.
+//! lower case). This machine and the hosts in `NO_PROXY` are reached without one. The password of the proxy is sent but
+//! never printed. REST, gRPC and object stores all follow this rule.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,10 +11,6 @@ use reqwest::Url;
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::error::{Error, Kind, Result};
-use crate::sync::Mutex;
-
-/// The addresses of servers in this process, in the form of `NO_PROXY`.
-static OWN_SERVERS: Mutex<String> = Mutex::new(String::new());
 
 /// A proxy that is used.
 #[derive(Clone, Debug)]
@@ -56,7 +52,7 @@ impl Proxy {
         let Some((name, value)) = of_scheme.or_else(|| either("ALL_PROXY")) else {
             return Ok(None);
         };
-        if is_listed(&url, &variable) {
+        if is_this_machine(&url) || is_listed(&url, &variable) {
             return Ok(None);
         }
         Proxy::parse(&name, &value).map(Some)
@@ -155,22 +151,29 @@ impl Proxy {
     }
 }
 
-/// From now on, this server of the current process is reached without a proxy.
-pub(crate) fn exempt_own_server(address: SocketAddr) {
-    OWN_SERVERS.lock().push_str(&format!("{address},"));
+/// True if the host of `url` is this machine. A proxy would take it for itself, and would see the keys for nothing.
+pub(crate) fn is_this_machine(url: &Url) -> bool {
+    const HOSTS: &str = "localhost,127.0.0.0/8,::1,::ffff:127.0.0.0/104,0.0.0.0,::";
+    bypasses_proxy(HOSTS, url)
 }
 
-/// True if `NO_PROXY` says that `url` is reached without a proxy.
+/// True if `url` is reached without a proxy, although a client that reads the variables itself might use one.
 pub(crate) fn is_exempt(url: &str) -> bool {
-    Url::parse(url).is_ok_and(|url| is_listed(&url, of_environment))
+    Url::parse(url).is_ok_and(|url| is_exempt_by_variables(&url, of_environment))
 }
 
+fn is_exempt_by_variables(url: &Url, variable: impl Fn(&str) -> Option<String>) -> bool {
+    let is_set = |name: &str| variable(name).or(variable(&name.to_lowercase())).is_some();
+    let has_proxy = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"]
+        .into_iter()
+        .any(is_set);
+    has_proxy && is_this_machine(url) || is_listed(url, &variable)
+}
+
+/// True if `NO_PROXY` lists the host of `url`.
 fn is_listed(url: &Url, variable: impl Fn(&str) -> Option<String>) -> bool {
-    let of_user = variable("NO_PROXY").or_else(|| variable("no_proxy"));
-    // `.cargo/config.toml` sets this variable, so that the tests pass behind a proxy.
-    let of_tests = variable("ELYSIACTL_TEST_NO_PROXY");
-    let mut lists = of_user.iter().chain(&of_tests);
-    lists.any(|list| bypasses_proxy(list, url)) || bypasses_proxy(&OWN_SERVERS.lock(), url)
+    let list = variable("NO_PROXY").or_else(|| variable("no_proxy"));
+    list.is_some_and(|list| bypasses_proxy(&list, url))
 }
 
 fn of_environment(name: &str) -> Option<String> {
@@ -293,14 +296,14 @@ mod tests {
     #[test]
     fn no_proxy_can_contain_hosts_networks_and_a_star() {
         for (list, url, is_direct) in [
-            ("*", "http://127.0.0.1:8080", true),
+            ("*", "http://10.0.0.1:8080", true),
             ("*", "http://any.where", true),
-            ("a.b, *", "http://[::1]:80", true),
-            ("127.0.0.1", "http://127.0.0.1:1", true),
-            ("127.0.0.0/8", "http://127.9.9.9", true),
-            ("10.0.0.0/8", "http://127.0.0.1", false),
-            ("0.0.0.0/0", "http://127.0.0.1", true),
-            ("::1", "http://[::1]:8080", true),
+            ("a.b, *", "http://[fd00::1]:80", true),
+            ("10.0.0.1", "http://10.0.0.1:1", true),
+            ("10.0.0.0/8", "http://10.9.9.9", true),
+            ("10.0.0.0/8", "http://11.0.0.1", false),
+            ("0.0.0.0/0", "http://10.0.0.1", true),
+            ("fd00::1", "http://[fd00::1]:8080", true),
             ("fd00::/8", "http://[fd00::2]", true),
             ("example.com", "http://example.com", true),
             ("example.com", "http://a.example.com", true),
@@ -319,16 +322,34 @@ mod tests {
     }
 
     #[test]
-    fn cargo_exempts_loopback_for_the_tests_and_keeps_the_settings_of_the_user() {
-        let config: toml::Table = toml::from_str(include_str!("../.cargo/config.toml")).unwrap();
-        let mut variables = vec![("ALL_PROXY", "http://p:1"), ("no_proxy", "own")];
-        for (name, value) in config["env"].as_table().unwrap() {
-            variables.push((name, value.as_str().unwrap()));
+    fn this_machine_is_reached_without_a_proxy() {
+        let variables = [("ALL_PROXY", "http://p:1"), ("no_proxy", "own")];
+        let variable = |name: &str| {
+            let found = variables.iter().find(|(known, _)| *known == name);
+            found.map(|(_, value)| (*value).to_owned())
+        };
+        for (url, is_direct) in [
+            ("http://localhost:8080", true),
+            ("https://LOCALHOST.", true),
+            ("http://127.0.3.4:1", true),
+            ("http://[::1]:8080", true),
+            ("http://[::ffff:127.0.0.1]", true),
+            ("http://0.0.0.0:8080", true),
+            ("http://[::]:8080", true),
+            ("http://own", true),
+            ("http://localhost.example.com", false),
+            ("http://notlocalhost", false),
+            ("http://128.0.0.1", false),
+            ("http://[::2]", false),
+        ] {
+            assert_eq!(name(url, &variables).is_none(), is_direct, "{url}");
+            let parsed = Url::parse(url).unwrap();
+            assert_eq!(
+                is_exempt_by_variables(&parsed, variable),
+                is_direct,
+                "{url}"
+            );
         }
-        for url in ["http://127.0.3.4:1", "https://localhost", "http://own"] {
-            assert_eq!(name(url, &variables), None, "{url}");
-        }
-        assert!(name("http://other", &variables).is_some());
     }
 
     #[test]

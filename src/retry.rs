@@ -134,6 +134,12 @@ impl Default for Policy {
     }
 }
 
+/// Waits before a file that seems damaged or missing is read a second time. A store or its proxy may give one wrong
+/// answer, but a file that is really gone is not waited for. Blocks the thread.
+pub(crate) fn pause_before_second_reading() {
+    std::thread::sleep(Policy::default().first_delay);
+}
+
 /// The retry limit of this many seconds, for requests that no job depends on.
 pub(crate) fn short_limit(seconds: u64) -> Option<Duration> {
     time_of_tests("SHORT_LIMIT").or(Some(Duration::from_secs(seconds)))

@@ -10,15 +10,19 @@ use std::str::FromStr;
 pub(crate) enum ReplicaReadGuarantee {
     /// The read has seen every write that a quorum acknowledged before its start.
     Proven,
-    /// No replica was seen to be stale, but the one that answered may lack objects.
+    /// No replica was seen to be stale, but the one that answered may lack a few objects.
     Unproven,
+    /// The read is unproven, and the server gave no way to measure how many objects the replica lacks.
+    Unmeasured,
     /// The replicas were not compared.
     OneReplica,
 }
 
 impl ReplicaReadGuarantee {
-    const ALL: [ReplicaReadGuarantee; 3] = [
+    /// `Unmeasured` precedes `Unproven`, whose note is the end of its own.
+    const ALL: [ReplicaReadGuarantee; 4] = [
         ReplicaReadGuarantee::Proven,
+        ReplicaReadGuarantee::Unmeasured,
         ReplicaReadGuarantee::Unproven,
         ReplicaReadGuarantee::OneReplica,
     ];
@@ -27,6 +31,8 @@ impl ReplicaReadGuarantee {
         match self {
             ReplicaReadGuarantee::Proven => "replicas: proven",
             ReplicaReadGuarantee::Unproven => "replicas: unproven",
+            // Earlier releases read this as `Unproven`.
+            ReplicaReadGuarantee::Unmeasured => "unmeasured replicas: unproven",
             ReplicaReadGuarantee::OneReplica => "replicas: not compared",
         }
     }
@@ -42,7 +48,9 @@ impl ReplicaReadGuarantee {
     pub fn tag(self) -> Option<&'static str> {
         match self {
             ReplicaReadGuarantee::Proven => None,
-            ReplicaReadGuarantee::Unproven => Some("replicas:unproven"),
+            ReplicaReadGuarantee::Unproven | ReplicaReadGuarantee::Unmeasured => {
+                Some("replicas:unproven")
+            }
             ReplicaReadGuarantee::OneReplica => Some("replicas:not-compared"),
         }
     }

@@ -106,6 +106,16 @@ impl Archive {
         ReplicaReadGuarantee::find_in_notes(&self.trailer()?.notes)
     }
 
+    /// The reason for exit code 3 in a restore or a verification, if the backup could not measure its replicas. Unlike a
+    /// [doubt](Archive::doubt), it does not keep the archive from being chosen or from counting for retention.
+    pub(crate) fn unmeasured_replicas_reason(&self) -> Option<&'static str> {
+        let is_unmeasured = self.replica_read_guarantee() == Some(ReplicaReadGuarantee::Unmeasured);
+        is_unmeasured.then_some(
+            "the archive may lack objects, because its backup could not check that the replica \
+             which it read was complete",
+        )
+    }
+
     /// Opens and checks the archive at `path`, file or folder, which may be the address of an object store.
     pub fn open(path: &Path) -> Result<Self> {
         Archive::open_by(path, &storage::hurried())

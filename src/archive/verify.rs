@@ -27,7 +27,7 @@ pub struct Verdict {
     pub tenants: Vec<TenantTally>,
     /// What could not be checked.
     pub warnings: Vec<String>,
-    /// False if the archive lacks objects, or if it was written by another program and its number of objects is wrong.
+    /// False if the archive lacks objects or may lack some, or if it was written by another program and its number of objects is wrong.
     pub is_whole: bool,
     /// The number of missing objects that the archive itself reports.
     pub lost: u64,
@@ -241,6 +241,8 @@ impl Archive {
                     .to_owned(),
             );
         }
+        let unmeasured = self.unmeasured_replicas_reason();
+        warnings.extend(unmeasured.map(str::to_owned));
         Verdict {
             object_count: tallies.count() + passed,
             frames: self
@@ -249,7 +251,7 @@ impl Archive {
             digest: tallies.digest(),
             tenants: tallies.sorted(),
             warnings,
-            is_whole: self.doubt().is_none(),
+            is_whole: self.doubt().is_none() && unmeasured.is_none(),
             lost: self.lost(),
         }
     }

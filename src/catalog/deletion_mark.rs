@@ -43,6 +43,11 @@ impl DeletionMark {
     }
 }
 
+/// The name of the deletion mark of `archive`.
+pub(crate) fn deletion_mark_name(archive: &str) -> String {
+    DELETED.file.name(archive)
+}
+
 /// True if `archive` exists at the destination as something that can be opened: a single file, or a folder with a
 /// manifest.
 pub(crate) fn archive_exists(storage: &dyn Storage, archive: &str) -> Result<bool> {

@@ -27,6 +27,10 @@ pub(crate) const SUMMARY: HiddenFile = HiddenFile {
     suffix: "summary.json",
 };
 
+/// The lease of a backup job that has not ended. Its stem is `COLLECTION.JOB`, and `commands/backup/lease` defines the
+/// content.
+pub(crate) const LEASE: HiddenFile = HiddenFile { suffix: "lease" };
+
 /// The copy of a backup's report.
 pub(crate) const REPORT: HiddenFile = HiddenFile {
     suffix: "report.json",

@@ -35,7 +35,7 @@ pub(crate) struct Holdings {
     pub possible_losses: [Losses; 2],
     /// The size of each archive's restore point.
     sizes: Vec<PointSize>,
-    now: Timestamp,
+    pub(super) now: Timestamp,
 }
 
 impl Holdings {

@@ -61,11 +61,11 @@ pub(crate) use access_summary::AccessSummary;
 pub(crate) use awaited::{AWAITED, AwaitedTenantsMark};
 pub use cache::{FILE, cached, remember};
 pub(crate) use choice::{
-    Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, Obstacle,
-    choose_archives_for_each_server, choose_archives_to_restore,
+    Absence, Choice, CollectionChoice, LossCause, Lost, MAX_FALLBACK_SECONDS, Obstacle, Traces,
+    choose_archives_for_each_server, choose_archives_to_restore, order_in_archive_name,
 };
-pub(crate) use deletion_mark::archive_exists;
 pub use deletion_mark::leftovers;
+pub(crate) use deletion_mark::{archive_exists, deletion_mark_name};
 pub(crate) use drill::DrillMark;
 pub(crate) use dropped_backup::DroppedBackup;
 pub(crate) use entry::{
@@ -74,8 +74,8 @@ pub(crate) use entry::{
 };
 pub use entry::{Entry, Group};
 pub(crate) use hidden_file::{
-    ACCEPTED, ENCRYPTED_ENDING, HiddenFile, REJECTS, REPEATED, REPORT, SUMMARY, hidden_file_name,
-    hidden_prefix,
+    ACCEPTED, ENCRYPTED_ENDING, HiddenFile, LEASE, REJECTS, REPEATED, REPORT, SUMMARY,
+    hidden_file_name, hidden_prefix,
 };
 pub(crate) use history_key::{HistoryKey, counts_for_cluster, noun_for_clusters};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::deletion_mark::{DELETION_TIMEOUT, archive_exists};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::printed;
+use crate::retry::pause_before_second_reading;
 use crate::storage::Storage;
 use crate::storage::small_file::{read_json_if_valid, rfc3339, to_bytes};
 use crate::sync::Heartbeat;
@@ -72,6 +73,15 @@ fn readers_folder(archive: &str) -> String {
     format!(".readers/{archive}")
 }
 
+/// True if two readings do not find `archive`.
+fn is_archive_gone(storage: &dyn Storage, archive: &str) -> Result<bool> {
+    if archive_exists(storage, archive)? {
+        return Ok(false);
+    }
+    pause_before_second_reading();
+    Ok(!archive_exists(storage, archive)?)
+}
+
 impl Reading {
     /// Registers a reader of `archive`, so that no prune deletes it. `id` tells the readers of an archive apart, and
     /// `reader` describes this one for the user. If the run is killed, the archive stays protected for the duration
@@ -102,7 +112,7 @@ impl Reading {
         }
         // The announcement is checked before the archive, because a prune withdraws it only after deleting the archive.
         let is_free = !is_deletion_announced(&**storage, archive, Timestamp::now())?;
-        if !is_free || !archive_exists(&**storage, archive)? {
+        if !is_free || is_archive_gone(&**storage, archive)? {
             reading.end()?;
             let path = storage.path(archive);
             return Err(Error::new(

@@ -119,6 +119,16 @@ impl RunMember {
     }
 }
 
+impl SavedArchive {
+    /// The kind of the run's mark which says that this archive was deleted on purpose.
+    fn deletion_mark_kind(&self) -> String {
+        format!(
+            "deleted-{:.16}",
+            blake3::hash(self.file.as_bytes()).to_hex().as_str()
+        )
+    }
+}
+
 impl From<Entry> for SavedArchive {
     fn from(entry: Entry) -> Self {
         SavedArchive {
@@ -300,6 +310,20 @@ impl RunRecord {
             .map(drop)
     }
 
+    /// True if a prune or `backups rm` has marked this archive of the run as one that it deletes.
+    pub fn is_deleted_on_purpose(&self, saved: &SavedArchive) -> bool {
+        self.has_mark(&saved.deletion_mark_kind())
+    }
+
+    /// Records that a prune or `backups rm` deletes this archive of the run, so that it does not count as lost.
+    pub fn mark_deleted_on_purpose(
+        &self,
+        storage: &dyn Storage,
+        saved: &SavedArchive,
+    ) -> Result<()> {
+        self.write_mark(storage, &saved.deletion_mark_kind())
+    }
+
     /// Reads all further files that the run has attached to its record, and fails if one is missing or does not match
     /// its checksum.
     pub fn check_attachments(&self, storage: &dyn Storage) -> Result<()> {
@@ -445,7 +469,9 @@ impl RunFiles {
     ) -> Result<Option<RunRecord>> {
         for file in self.files.iter().rev().filter(|file| file.is_record) {
             let key = storage_key_in_runs_folder(&file.name);
-            let Some(bytes) = read_bytes(storage, &key, MAX_FILE_BYTES)? else {
+            // One wrong answer of a store must not make the run look unfinished, because an older one would be restored.
+            let read = || read_bytes(storage, &key, MAX_FILE_BYTES);
+            let Some(bytes) = read()?.map_or_else(read, |it| Ok(Some(it)))? else {
                 continue;
             };
             match serde_json::from_slice::<RunRecord>(&bytes) {

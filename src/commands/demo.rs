@@ -36,8 +36,6 @@ pub async fn demo(objects: usize, folder: &Path, say: &(dyn Fn(&str) + Sync)) ->
     let sandbox = Sandbox::start(Settings::default())
         .await
         .doing(|| "cannot start the sandbox".to_owned())?;
-    crate::proxy::exempt_own_server(sandbox.addr());
-    crate::proxy::exempt_own_server(sandbox.grpc_addr());
     sandbox.store().fill(COLLECTION, objects, DIMENSIONS, 1);
     let stage = ChildEnvironment {
         program: current_executable_path()?,
@@ -161,7 +159,6 @@ impl ChildEnvironment {
             .arg("--state-dir")
             .arg(self.folder.join("state"));
         command
-            .env("NO_PROXY", "*")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());

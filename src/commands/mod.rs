@@ -34,9 +34,9 @@ pub(crate) mod run;
 pub(crate) mod session;
 mod status;
 
-pub(crate) use access::AccessDifferences;
 pub(crate) use access::alone::{SavedAccess, restore_access_only};
 pub(crate) use access::losses::command_adding_omitted_access;
+pub(crate) use access::{AccessDifferences, can_read_access};
 pub(crate) use backup::{
     check_destination_not_vanished, check_destination_of_profile, mark_as_backup_destination,
 };
@@ -57,13 +57,16 @@ pub use compare::diff::{
 pub(crate) use compare::diff::{diff_with_replica_options, verify_live_with_replicas};
 pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
-pub(crate) use driver::checkpoint::{fetch_checkpoint_logs, set_checkpoint_encryption_key};
+pub(crate) use driver::checkpoint::fetch_checkpoint_logs;
+pub(crate) use driver::checkpoint_keys::set_checkpoint_encryption_key;
+pub(crate) use driver::log_names::whole_job_log_name;
 pub(crate) use driver::partitioned::{
-    delete_jobless_logs, list_partitioned_job_logs, sum_up_share_progress, whole_job_log_name,
+    delete_jobless_logs, list_partitioned_job_logs, sum_up_share_progress,
 };
 pub(crate) use inventory::{
     ArchiveChoice, ArchiveFate, CheckedCollection, CheckedScope, ChosenArchives, ListedRun,
-    WantedState, check_freshness_of_collections, choose_archives, format_to_minute, list_drills,
+    OlderCopy, StandIns, WantedState, check_freshness_of_collections, choose_archives,
+    find_archives_and_stand_ins, find_exactly_with_stand_ins, format_to_minute, list_drills,
     list_runs, plan_deleted_collections_prune, quoted, substitute_user_chosen_archives,
 };
 pub use inventory::{
@@ -72,7 +75,8 @@ pub use inventory::{
     prune, show_archive,
 };
 pub(crate) use inventory::{
-    accept_losses, plan_single_archive_removal, read_archive_details, read_archive_outline, rekey,
+    accept_losses, as_loss_of_last_archive, plan_single_archive_removal, read_archive_details,
+    read_archive_outline, rekey,
 };
 pub use live::health::health;
 pub use live::identity::state_with_source_as_target as state_at_source;

@@ -210,6 +210,8 @@ impl Visit for ConvertingVisitor<'_> {
         }
         match (self.conversion.convert_property(change, name, json), change) {
             (Ok(Some((name, value))), _) => self.visit.property(name, &value),
+            // A merge must still see that the object names the property.
+            (Ok(None), PropertyChange::Kept { name, .. }) => self.visit.property(name, "null"),
             (Ok(None), _) => Ok(()),
             (Err(why), PropertyChange::Kept { name, .. }) => self.visit.misfit(name, json, &why),
             (Err(why), _) => self.visit.misfit(name, json, &why),

@@ -20,6 +20,7 @@ pub mod parquet;
 mod read;
 mod scan;
 mod tally;
+mod unstated;
 pub(crate) mod values;
 mod vector;
 
@@ -36,6 +37,7 @@ pub use read::{LineSplitter, Lines, MAX_LINE, Record};
 pub use scan::Scanner;
 pub(crate) use scan::unreadable_text_error;
 pub use tally::{Digest, Tallies};
+pub(crate) use unstated::{PartNames, ProtectedParts};
 pub use vector::{write_base64_vector, write_decimal_vector};
 
 use crate::error::{Error, Kind, Result};

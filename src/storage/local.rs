@@ -5,7 +5,7 @@ mod names;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -347,6 +347,13 @@ impl Handle for LocalFile {
         Ok(about
             .doing(failure_message("read the size of", &self.path))?
             .len())
+    }
+
+    fn version(&self) -> Result<Option<String>> {
+        let about = self.file.metadata();
+        let about = about.doing(failure_message("read the time of", &self.path))?;
+        let version = format!("{} {}.{}", about.len(), about.mtime(), about.mtime_nsec());
+        Ok(Some(version))
     }
 }
 

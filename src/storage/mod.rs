@@ -211,6 +211,13 @@ pub trait Handle: Send + Sync {
 
     /// The length of the object, in bytes.
     fn length(&self) -> Result<u64>;
+
+    /// A text that changes when the object is written, such as its length and its time; `None` if the storage has none.
+    /// A local file reports its present state, and an object of a store its state when it was opened.
+    #[doc(hidden)]
+    fn version(&self) -> Result<Option<String>> {
+        Ok(None)
+    }
 }
 
 /// A file that can grow and whose content can be overwritten.
@@ -312,13 +319,18 @@ pub(crate) fn decode_text(bytes: &[u8]) -> Option<String> {
 
 /// Reads a [`Handle`] as a stream from its start.
 pub struct Stream {
-    handle: Box<dyn Handle>,
+    handle: Arc<dyn Handle>,
     offset: u64,
 }
 
 impl Stream {
     /// A stream over `handle`.
     pub fn new(handle: Box<dyn Handle>) -> Self {
+        Stream::shared(handle.into())
+    }
+
+    /// A stream over a `handle` that others read, too.
+    pub(crate) fn shared(handle: Arc<dyn Handle>) -> Self {
         Stream { handle, offset: 0 }
     }
 }

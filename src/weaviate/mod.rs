@@ -62,6 +62,7 @@ pub(crate) use index::search::{Hit, IndexQuery};
 pub(crate) use index::state::ShardIndexes;
 pub use read::page::{ReadPlan, Wanted};
 pub use read::source::CollectionSource;
+pub(crate) use read::source::ExistenceCheck;
 pub(crate) use read::times::{MAX_CLOCK_SKEW_MS, TenantWriteCheck};
 pub(crate) use references::with_multi_tenancy_enabled;
 pub(crate) use references::{ReferenceRenamer, is_inactive_tenant_message};
@@ -69,6 +70,7 @@ pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,
     without_references,
 };
+pub(crate) use replicas::gap::CountRound;
 pub(crate) use replicas::options::{Consistency, Replicas};
 pub(crate) use replicas::spread::ObjectChangeKind;
 pub(crate) use replicas::state::Evidence;

@@ -211,9 +211,7 @@ fn a_file_erases_only_what_it_names_or_the_user_allows() {
     let unchanged = json!({"name": "poppy", "shelf": "top"});
     let moved = json!({"name": "poppy", "shelf": "low"});
     let nameless = json!({"shelf": "low"});
-    let nulls = r#"{"id":"@","properties":{"name":null,"shelf":"low"},"vector":null}"#;
-    let uneven = r##"{"id":"@","properties":{"shelf":"low"}}
-        {"id":"#","properties":{"name":"flax"},"vector":[3,4]}"##;
+    let nulls = r#"{"id":"@","properties":{"name":null,"shelf":"low"},"vector":[1,2]}"#;
     let only_new = format!("--ids {FLAX}");
 
     for (file, text, flags, properties, has_vector) in [
@@ -242,18 +240,30 @@ fn a_file_erases_only_what_it_names_or_the_user_allows() {
         ),
         (
             "a.csv",
-            "id,name,shelf,vector\n@,,low,",
+            "id,name,shelf,vector\n@,,low,[1 2]",
             "",
             &nameless,
-            false,
+            true,
         ),
-        ("a.jsonl", nulls, "", &nameless, false),
-        ("a.jsonl", uneven, "", &nameless, false),
+        ("a.jsonl", nulls, "", &nameless, true),
     ] {
         let world = seeds();
         merge(&world, file, text, flags).succeeds();
         assert_eq!(stored(&world), (properties.clone(), has_vector), "{text}");
     }
+}
+
+#[test]
+fn an_empty_cell_erases_no_vector() {
+    let world = seeds();
+    let null = r#"{"id":"@","properties":{"name":"poppy","shelf":"low"},"vector":null}"#;
+    let table = "id,name,shelf,vector\n#,flax,low,[3 4]\n@,poppy,low,";
+    for (file, text) in [("a.csv", table), ("a.jsonl", null)] {
+        merge(&world, file, text, "")
+            .exits(Exit::Incompatible)
+            .assert_says("would lose their vectors,");
+    }
+    assert_eq!(stored(&world), (poppy()["properties"].clone(), true));
 }
 
 #[test]
@@ -279,7 +289,8 @@ fn each_named_vector_is_a_column() {
             .assert_says("lose their vectors `b`,");
     }
     let null_b = object(json!({"a": [5, 6], "b": null})).to_string();
-    merge(&world, "a.jsonl", &null_b, "").succeeds();
+    merge(&world, "a.jsonl", &null_b, "").exits(Exit::Incompatible);
+    merge(&world, "a.jsonl", &null_b, "--force-schema").succeeds();
     assert_eq!(world.store().dump("Seed")[0].vectors.len(), 1);
 }
 

@@ -223,29 +223,6 @@ fn a_finished_merge_is_repeated_if_objects_differ_again_or_it_found_differences(
 }
 
 #[test]
-fn a_merging_copy_warns_if_its_source_has_no_vectors() {
-    let world = restored(&plants(json!({}), &unnamed()));
-    write(&world, "bare.json", &plants(json!({}), &json!({})));
-    world.run("col restore bare.json --name Bare").succeeds();
-    world.run("col copy Plant Full").succeeds();
-    let erased = "lose their vectors, if they have any, because the source has none for 3 objects";
-
-    for (words, warns) in [
-        ("Full Plant --merge --force", false),
-        ("Bare Plant --merge --force --on-conflict skip", false),
-        ("Bare Plant --merge --dry-run", true),
-        ("Bare Plant --merge --force", true),
-    ] {
-        let ended = world.run(&format!("col copy {words}")).succeeds();
-        let said = format!("{} {}", ended.stdout, ended.stderr);
-        let said = Vec::from_iter(said.split_whitespace()).join(" ");
-        assert_eq!(said.contains(erased), warns, "{ended:#?}");
-        let is_named = said.contains("no object has a vector in the source, and");
-        assert_eq!(is_named, warns, "{ended:#?}");
-    }
-}
-
-#[test]
 fn a_server_without_centred_rq_takes_a_schema_in_which_it_is_off() {
     let schema = |rq: Value| json!({"class": "Plant", "vectorIndexConfig": {"rq": rq}});
     let off = schema(json!({"enabled": false, "centering": false, "trainingLimit": 10_000}));

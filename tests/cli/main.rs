@@ -3,6 +3,8 @@
 
 mod absent_columns;
 mod addresses;
+mod alarms;
+mod ambiguous_files;
 mod archives;
 mod basics;
 mod blocked;
@@ -29,12 +31,14 @@ mod foreign;
 mod group_copies;
 mod groups;
 mod half_filled;
+mod hidden_checkpoints;
 mod hints;
 mod import_targets;
 mod imports;
 mod library;
 mod library_ids;
 mod line_ends;
+mod merge_losses;
 mod migrations;
 mod missing_keys;
 mod mistakes;

@@ -288,7 +288,7 @@ fn a_merge_of_an_archive_without_vectors_keeps_the_vectors_of_equal_objects() {
         .run(&format!("col restore {file} --merge --force"))
         .succeeds();
     assert!(world.store().dump("Article") == before, "{ended:#?}");
-    assert!(ended.stderr.contains("lose their vectors"), "{ended:#?}");
+    assert!(!ended.stderr.contains("lose their"), "{ended:#?}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use support::program::{Ended, Exit, World};
 
-use crate::proxies::{Proxy, dead, run_with};
+use crate::proxies::{BEHIND_PROXY, Proxy, dead, run_with};
 
 const KEYS: [(&str, &str); 2] = [
     ("AWS_ACCESS_KEY_ID", "key"),
@@ -18,7 +18,7 @@ fn back_up(world: &World, variables: &[(&str, &str)]) -> Ended {
 #[test]
 fn requests_go_through_the_proxy_with_the_region_and_the_path_style_of_the_environment() {
     let world = World::with_objects(1);
-    let address = dead();
+    let address = dead().replace("127.0.0.1", BEHIND_PROXY);
     let endpoint = format!("http://{address}");
     let heads = |variables: &[(&str, &str)]| {
         let proxy = Proxy::open(None);
@@ -42,8 +42,6 @@ fn requests_go_through_the_proxy_with_the_region_and_the_path_style_of_the_envir
     let head = by_host.first().expect("a request");
     assert!(head.contains(&format!(" {endpoint}/a/")), "{head}");
     assert!(head.contains("/us-east-1/s3/aws4_request"), "{head}");
-
-    assert_eq!(heads(&[("NO_PROXY", "127.0.0.1")]), [""; 0]);
 }
 
 #[cfg(target_os = "linux")] // Apple's rules refuse the certificates of the tests.

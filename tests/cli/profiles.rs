@@ -1,5 +1,7 @@
 //! A profile that holds its backups, `config init`, and `backups rm`.
 
+use elysiactl::sandbox::{Settings, Store, sample_definition};
+use serde_json::json;
 use support::program::{Exit, Moment, Pty, World, start};
 
 const FILE: &str = "config/elysiactl/config.toml";
@@ -328,4 +330,76 @@ fn rm_deletes_one_archive_and_none_that_is_protected() {
         world.run("backups ls").stdout.matches("verified").count(),
         4
     );
+}
+
+/// Three nodes with a replica of `Article` each. The profiles `default` and `prod` are for the first, and name all.
+fn nodes_in_profile() -> Vec<World> {
+    let store = Store::cluster(3);
+    let mut definition = sample_definition("Article");
+    definition["replicationConfig"] = json!({"factor": 3});
+    store.create(&definition).unwrap();
+    store.fill("Article", 6, 4, 1);
+    let node = |number| World::over(Settings::default(), store.node(number));
+    let nodes = Vec::from_iter((1..=3).map(node));
+    let urls = Vec::from_iter(nodes.iter().map(|it| it.sandbox.url()));
+    let grpc_url = nodes[0].sandbox.grpc_url();
+    let keys = format!(
+        "url = '{}'\ngrpc_url = '{grpc_url}'\nnode_urls = {urls:?}",
+        urls[0]
+    );
+    write(
+        &nodes[0],
+        &format!("[profile.default]\n{keys}\n[profile.prod]\n{keys}"),
+    );
+    nodes
+}
+
+/// Runs a command that must succeed, and returns whether it has sent a request to the third node.
+#[track_caller]
+fn asks_third_node(nodes: &[World], words: &str) -> bool {
+    let before = nodes[2].sandbox.requests().len();
+    nodes[0].run(words).succeeds();
+    nodes[2].sandbox.requests().len() > before
+}
+
+#[test]
+fn the_nodes_of_a_profile_stand_in_for_the_flag_at_its_own_server() {
+    let nodes = nodes_in_profile();
+    let shown = nodes[0].run("config show").succeeds();
+    shown
+        .assert_has("node-urls")
+        .assert_has(&nodes[2].sandbox.url());
+    assert!(asks_third_node(&nodes, "col backup Article"));
+
+    let [first, second] = [0, 1].map(|at| nodes[at].sandbox.url());
+    let typed = format!("col backup Article --node-url {first},{second}");
+    assert!(!asks_third_node(&nodes, &typed));
+    let grpc_url = nodes[1].sandbox.grpc_url();
+    let elsewhere = format!("col backup Article --url {second} --grpc-url {grpc_url}");
+    assert!(!asks_third_node(&nodes, &elsewhere));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_nodes_of_a_profile_hold_for_each_command_with_the_flag_and_for_a_target() {
+    let nodes = nodes_in_profile();
+    let archive = nodes[0].run("col backup Article").succeeds().path();
+    let archive = archive.display();
+    let other = World::with_objects(3);
+    let source = format!(
+        "--url {} --grpc-url {}",
+        other.sandbox.url(),
+        other.sandbox.grpc_url()
+    );
+    for words in [
+        "col check Article".to_owned(),
+        format!("col verify {archive} --live"),
+        format!("col diff {archive} prod:Article"),
+        format!("col restore {archive} --name Restored --verify"),
+        "col diff Article Restored".to_owned(),
+        format!("col copy Article prod:Copy --replication-factor 3 {source}"),
+        "col clear Restored --force --method by-id".to_owned(),
+    ] {
+        assert!(asks_third_node(&nodes, &words), "{words}");
+    }
 }

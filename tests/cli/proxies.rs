@@ -6,6 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use support::program::{Ended, Exit, World, start};
 
+/// The name under which only [`Proxy`] reaches this machine.
+pub const BEHIND_PROXY: &str = "behind-proxy.test";
+
 /// An HTTP proxy that forwards requests, opens tunnels, and records the head of each request.
 pub struct Proxy {
     pub address: String,
@@ -56,7 +59,7 @@ fn serve(near: TcpStream, credentials: Option<&str>, seen: &Mutex<Vec<String>>) 
     let method = words.next()?;
     let target = words.next()?;
     let host = target.trim_start_matches("http://").split('/').next()?;
-    let mut far = TcpStream::connect(host).ok()?;
+    let mut far = TcpStream::connect(host.replace(BEHIND_PROXY, "127.0.0.1")).ok()?;
     if method == "CONNECT" {
         answer.write_all(b"HTTP/1.1 200 OK\r\n\r\n").ok()?;
     } else {
@@ -84,6 +87,18 @@ pub fn run_with(world: &World, words: &str, variables: &[(&str, &str)]) -> Ended
     start(command).wait()
 }
 
+/// Like [`run_with`], with addresses of the server that need the proxy.
+#[track_caller]
+fn run_behind_proxy(world: &World, words: &str, variables: &[(&str, &str)]) -> Ended {
+    let url = world.sandbox.url().replace("127.0.0.1", BEHIND_PROXY);
+    let grpc_url = world.sandbox.grpc_url().replace("127.0.0.1", BEHIND_PROXY);
+    let server = [
+        ("WEAVIATE_URL", url.as_str()),
+        ("WEAVIATE_GRPC_URL", grpc_url.as_str()),
+    ];
+    run_with(world, words, &[&server, variables].concat())
+}
+
 pub fn dead() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.local_addr().unwrap().to_string()
@@ -94,7 +109,7 @@ fn rest_uses_a_proxy_with_credentials_and_needs_no_system_certificates() {
     let world = World::with_objects(40);
     let proxy = Proxy::open(Some("bWU6czNAY3JldA=="));
     let url = format!("http://me:s3%40cret@{}", proxy.address);
-    let ended = run_with(
+    let ended = run_behind_proxy(
         &world,
         "col backup Article -o out",
         &[
@@ -119,7 +134,8 @@ fn a_proxy_that_rejects_the_credentials_is_reported_without_a_retry() {
     let proxy = Proxy::open(Some("bWU6czNAY3JldA=="));
     for credentials in ["", "me:wrongs3cret@"] {
         let url = format!("http://{credentials}{}", proxy.address);
-        let ended = run_with(&world, "col ls", &[("HTTP_PROXY", &url)]).exits(Exit::Unauthorised);
+        let ended =
+            run_behind_proxy(&world, "col ls", &[("HTTP_PROXY", &url)]).exits(Exit::Unauthorised);
         let said = format!(
             "the proxy http://{} (HTTP_PROXY) does not accept its credentials",
             proxy.address
@@ -130,12 +146,20 @@ fn a_proxy_that_rejects_the_credentials_is_reported_without_a_retry() {
 }
 
 #[test]
-fn no_proxy_with_an_asterisk_applies_to_ip_addresses() {
-    let world = World::with_objects(1);
-    let proxy = format!("http://{}", dead());
-    for name in ["NO_PROXY", "no_proxy"] {
-        run_with(&world, "col ls", &[("ALL_PROXY", &proxy), (name, "*")]).succeeds();
+fn a_server_on_this_machine_is_reached_without_the_proxy() {
+    let world = World::with_objects(3);
+    let proxy = Proxy::open(None);
+    let url = format!("http://{}", proxy.address);
+    for host in ["127.0.0.1", "localhost"] {
+        let server = world.sandbox.url().replace("127.0.0.1", host);
+        let grpc = world.sandbox.grpc_url().replace("127.0.0.1", host);
+        let words = format!(
+            "col backup Article --transport grpc --url {server} --grpc-url {grpc} \
+             --ping-url {server}/v1/meta"
+        );
+        run_with(&world, &words, &[("HTTP_PROXY", &url)]).succeeds();
     }
+    assert_eq!(proxy.heads(), [""; 0]);
 }
 
 #[test]
@@ -144,7 +168,7 @@ fn an_unreachable_proxy_is_reported_as_the_proxy() {
     let address = dead();
     let proxy = format!("http://me:s3cret@{address}");
     let words = "col diff Article Article --retry-for 1ms";
-    let ended = run_with(&world, words, &[("ALL_PROXY", &proxy)]).exits(Exit::Exhausted);
+    let ended = run_behind_proxy(&world, words, &[("ALL_PROXY", &proxy)]).exits(Exit::Exhausted);
     let said = format!("through the proxy http://{address}");
     assert!(
         ended.stderr.contains(&said) && !ended.stderr.contains("s3cret"),
@@ -157,7 +181,7 @@ fn a_socks_proxy_is_refused_before_any_request() {
     let world = World::with_objects(1);
     for scheme in ["socks5h", "socks5", "socks4"] {
         let proxy = format!("{scheme}://me:s3cret@127.0.0.1:1");
-        let ended = run_with(&world, "col ls", &[("ALL_PROXY", &proxy)]).exits(Exit::Usage);
+        let ended = run_behind_proxy(&world, "col ls", &[("ALL_PROXY", &proxy)]).exits(Exit::Usage);
         let said = format!("`ALL_PROXY` in the environment names a proxy of type `{scheme}`");
         assert!(ended.stderr.contains(&said), "{ended:#?}");
         assert!(
@@ -246,9 +270,9 @@ fn grpc_uses_a_tunnel_through_the_proxy_with_credentials() {
     let proxy = Proxy::open(Some("bWU6czNAY3JldA=="));
     let url = format!("http://me:s3%40cret@{}", proxy.address);
     let words = "col backup Article -o out --transport grpc";
-    let ended = run_with(&world, words, &[("http_proxy", &url)]).succeeds();
+    let ended = run_behind_proxy(&world, words, &[("http_proxy", &url)]).succeeds();
     assert!(!format!("{ended:?}").contains("cret"), "{ended:#?}");
-    let grpc = world.sandbox.grpc_url();
+    let grpc = world.sandbox.grpc_url().replace("127.0.0.1", BEHIND_PROXY);
     let tunnel = format!("CONNECT {} ", grpc.trim_start_matches("http://"));
     let heads = proxy.heads();
     assert!(

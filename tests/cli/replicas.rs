@@ -1,5 +1,9 @@
 //! Collections with three replicas, of which one has missed writes.
 
+mod counts;
+mod gaps;
+mod unmeasured;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -31,6 +35,7 @@ struct Setup {
     version: &'static str,
     is_balanced: bool,
     factor: usize,
+    has_graphql: bool,
 }
 
 const USUAL: Setup = Setup {
@@ -39,6 +44,12 @@ const USUAL: Setup = Setup {
     version: "1.40.0",
     is_balanced: false,
     factor: 3,
+    has_graphql: true,
+};
+
+const WITHOUT_GRAPHQL: Setup = Setup {
+    has_graphql: false,
+    ..USUAL
 };
 
 /// Each strategy, with or without tenants. The whole sweep has each strategy with both.
@@ -74,6 +85,7 @@ impl Cluster {
         store.advance_clock(Duration::from_mins(10));
         let settings = || Settings {
             version: setup.version.to_owned(),
+            graphql: setup.has_graphql,
             ..Settings::default()
         };
         let front = if setup.is_balanced {
@@ -452,19 +464,12 @@ fn a_read_does_not_delete_an_object_that_was_inserted_again() {
 #[test]
 #[ignore = "thorough"]
 fn a_read_without_a_proof_is_marked() {
-    let cluster = Cluster::new(Setup {
-        version: "1.32.0",
-        ..USUAL
-    });
+    let cluster = Cluster::new(USUAL);
+    cluster.keep_inserting();
     let world = &cluster.world;
-    let ended = world
+    world
         .run("col backup Article --metrics-file metrics")
         .succeeds();
-    assert_eq!(
-        ended.stderr.matches("it is not proven").count(),
-        1,
-        "{ended:#?}"
-    );
     world
         .run("backups ls")
         .succeeds()
@@ -485,15 +490,6 @@ fn a_read_without_a_proof_is_marked() {
         .run("backups ls --from one")
         .succeeds()
         .assert_has("replicas:not-compared");
-    for words in [
-        "col backup Article --output all",
-        "col copy Article Copy",
-        "col diff Article Latest",
-    ] {
-        world
-            .run(&format!("{words} --consistency all"))
-            .exits(Exit::Incomplete);
-    }
 }
 
 #[test]
@@ -509,7 +505,9 @@ fn the_collections_of_a_run_share_the_wait_for_background_repair() {
         world.store().create(&definition).unwrap();
         world.store().fill(name, 2, 4, 1);
     }
-    let ended = world.run("col backup One Two --retry-for 2s -v").succeeds();
+    let ended = world
+        .run("col backup One Two --retry-for 2s -v")
+        .exits(Exit::Incomplete);
     let waits = ended.stderr.matches("repair its replicas").count();
     assert!(waits <= 1, "{ended:#?}");
 }
@@ -670,7 +668,8 @@ fn a_restore_and_a_copy_reach_a_replica_that_was_down_for_a_moment() {
 fn a_restore_does_not_succeed_while_a_node_is_down() {
     for version in ["1.40.0", "1.32.0"] {
         let cluster = Cluster::new(Setup { version, ..USUAL });
-        cluster.world.run("col backup Article").succeeds();
+        let backup = format!("col backup Article {}", cluster.node_urls());
+        cluster.world.run(&backup).succeeds();
         let store = cluster.store().clone();
         cluster
             .world

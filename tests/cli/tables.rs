@@ -17,10 +17,10 @@ use parquet::file::writer::SerializedFileWriter;
 use serde_json::{Value, json};
 use support::program::{Ended, Exit, World};
 
-const ID: &str = "00000000-0000-4000-8000-00000000000a";
+pub const ID: &str = "00000000-0000-4000-8000-00000000000a";
 
 /// A server without collections, and `t.json` with the definition of `T`.
-fn world(properties: &[(&str, &str)]) -> World {
+pub fn world(properties: &[(&str, &str)]) -> World {
     world_with(Settings::default(), properties)
 }
 
@@ -34,17 +34,17 @@ fn world_with(settings: Settings, properties: &[(&str, &str)]) -> World {
     world
 }
 
-fn write(world: &World, name: &str, bytes: impl AsRef<[u8]>) {
+pub fn write(world: &World, name: &str, bytes: impl AsRef<[u8]>) {
     std::fs::write(world.path().join(name), bytes).unwrap();
 }
 
-fn restore(world: &World, name: &str, bytes: impl AsRef<[u8]>, flags: &str) -> Ended {
+pub fn restore(world: &World, name: &str, bytes: impl AsRef<[u8]>, flags: &str) -> Ended {
     write(world, name, bytes);
     world.run(format!("col restore ./{name} --schema t.json --no-input {flags}").trim())
 }
 
 /// The properties of each object in the order of the ids, with its vector as `@`.
-fn arrived(world: &World) -> Vec<Value> {
+pub fn arrived(world: &World) -> Vec<Value> {
     let mut objects = world.store().dump("T");
     objects.sort_by_key(|object| object.id);
     let objects = objects.into_iter().map(|object| {
@@ -64,7 +64,7 @@ fn text_table(rows: &[Vec<String>], dialect: &csv::WriterBuilder) -> Vec<u8> {
     writer.into_inner().unwrap()
 }
 
-fn parquet(columns: Vec<(&str, ArrayRef)>) -> Vec<u8> {
+pub fn parquet(columns: Vec<(&str, ArrayRef)>) -> Vec<u8> {
     let batch = RecordBatch::try_from_iter_with_nullable(
         columns.into_iter().map(|(name, it)| (name, it, true)),
     )
@@ -1010,8 +1010,8 @@ fn what_is_left_out_or_made_up_is_named() {
             "a.tsv",
             "id\ttitle\n@\t\\N",
             "",
-            Exit::Done,
-            "stored as they stand",
+            Exit::Incompatible,
+            "FORMAT csv",
         ),
         (
             "a.csv",
@@ -1062,7 +1062,7 @@ fn what_is_left_out_or_made_up_is_named() {
 
 #[test]
 fn no_rows_of_a_folder_are_passed_over_in_silence() {
-    let world = world(&[("n", "int")]);
+    let world = world(&[("title", "text")]);
     std::fs::create_dir_all(world.path().join("all/n=2")).unwrap();
     let table = |letter: &str| format!("id\n{}", ID.replace('a', letter));
     write(&world, "all/n=2/a.csv", table("a"));

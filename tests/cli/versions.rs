@@ -50,9 +50,13 @@ fn the_repair_of_replicas_is_kept_and_compared_and_stops_no_merge() {
     create(&world, "Article", &replication(true));
     // The limit shortens the wait for a round of the server's repairs.
     let run = |words: &str| world.run(&format!("{words} --retry-for 200ms"));
-    run("col backup Article -o out").succeeds();
+    // Such a server needs the addresses of a majority of its nodes.
+    let second = World::over(of_version("1.33.18"), world.store().node(2));
+    let urls = [&world, &second].map(|it| format!("--node-url {}", it.sandbox.url()));
+    let nodes = urls.join(" ");
+    run(&format!("col backup Article -o out {nodes}")).succeeds();
     run(&format!("{RESTORE} --name Restored")).succeeds();
-    run("col copy Article Copied").succeeds();
+    run(&format!("col copy Article Copied {nodes}")).succeeds();
     for name in ["Restored", "Copied"] {
         let made = world.store().definition(name).unwrap();
         assert_eq!(made["replicationConfig"]["asyncEnabled"], true, "{name}");
@@ -62,7 +66,7 @@ fn the_repair_of_replicas_is_kept_and_compared_and_stops_no_merge() {
         &run("col diff Article Lost").exits(Exit::Difference),
         "asyncEnabled",
     );
-    run("col copy Article Lost --merge --force").succeeds();
+    run(&format!("col copy Article Lost --merge --force {nodes}")).succeeds();
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! What each command does to collections and archives.
 
 mod appends;
+mod application_writes;
 mod block_limit;
 mod clear;
 mod diff;

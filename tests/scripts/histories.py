@@ -312,7 +312,7 @@ def a_copied_folder_lacks_something(site):
         if warning == "is damaged":
             (copy / newest / "manifest.json").unlink()
         site.lose_server()
-        assert warning in site.run(f"col restore --all --verify --from {copy}")
+        assert warning in site.run(f"col restore --all --verify --from {copy}", 0 if warning == "no records of runs" else 3)
 
 
 def start_servers(options, stack):

@@ -335,7 +335,7 @@ impl<'a> Task<'a> {
                 let is_default = backup.is_differential && format == "json";
                 line.add(!is_default, &format!("--format {format}"));
                 let needs_key = sites.setup.is_encrypted && sites.setup.has_checkpoint;
-                line.add(backup.is_differential && needs_key, "--index-key index.key");
+                line.add(needs_key, "--index-key index.key");
                 line.add(backup.verifies, "--verify");
             }
             Command::Restore { verifies, .. } => line.add(verifies, "--verify"),

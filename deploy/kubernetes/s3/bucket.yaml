@@ -14,6 +14,7 @@ spec:
                 - name: ELYSIACTL_OUTPUT
                   value: s3://my-bucket/weaviate
                 # As a variable, the checkpoint also holds for a Job with other arguments, such as `status`.
+                # An encrypted backup uses it only with the component `index-key`.
                 - name: ELYSIACTL_CHECKPOINT
                   value: $(ELYSIACTL_OUTPUT)/.checkpoints
                 - name: AWS_REGION

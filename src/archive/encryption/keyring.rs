@@ -3,7 +3,7 @@
 //! There is one keyring for the process, like an agent for SSH. So whoever opens an archive need not know whether it is
 //! encrypted, and no secret is part of a request, which is stored.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use secrecy::SecretString;
 
@@ -15,33 +15,57 @@ use crate::sync::Mutex;
 /// The most work of scrypt that a file may ask for, as a power of two: 1 GB.
 const MAX_SCRYPT_WORK_FACTOR: u8 = 20;
 
+/// What one file of the user offers to decrypt with: private keys, or a passphrase.
+#[derive(Clone)]
+pub(super) struct SecretFile {
+    pub path: PathBuf,
+    pub keys: Vec<PrivateKey>,
+    pub passphrase: Option<SecretString>,
+}
+
+impl SecretFile {
+    /// Reads the private keys in a file, or the passphrase that is its only line.
+    pub fn read(path: &Path) -> Result<Self> {
+        let text = read_secret_file(path)?;
+        let keys = parse_private_keys(&text, path)?;
+        let passphrase = keys.is_empty().then(|| passphrase_in(&text, path));
+        Ok(SecretFile {
+            path: path.to_owned(),
+            passphrase: passphrase.transpose()?,
+            keys,
+        })
+    }
+}
+
 struct Keyring {
-    keys: Vec<PrivateKey>,
-    passphrases: Vec<SecretString>,
-    /// The passphrase that encrypts new archives. It is also in `passphrases`.
+    files: Vec<SecretFile>,
+    /// The passphrase that encrypts new archives. It is also in `files`.
     passphrase: Option<SecretString>,
-    /// Index keys, and the keys of archives that were opened.
+    /// Index keys, and the keys of archives and checkpoints that were opened.
     others: Vec<PrivateKey>,
 }
 
 static KEYRING: Mutex<Keyring> = Mutex::new(Keyring {
-    keys: Vec::new(),
-    passphrases: Vec::new(),
+    files: Vec::new(),
     passphrase: None,
     others: Vec::new(),
 });
 
 /// Adds the private keys in a file, or the passphrase that is its only line.
 pub(crate) fn add_keys_or_passphrase(path: &Path) -> Result<()> {
-    let text = read_secret_file(path)?;
-    match parse_private_keys(&text, path)? {
-        keys if keys.is_empty() => {
-            let passphrase = passphrase_in(&text, path)?;
-            KEYRING.lock().passphrases.push(passphrase);
-        }
-        keys => KEYRING.lock().keys.extend(keys),
-    }
+    let file = SecretFile::read(path)?;
+    KEYRING.lock().files.push(file);
     Ok(())
+}
+
+/// The files that the user has passed to decrypt with.
+pub(super) fn secret_files() -> Vec<SecretFile> {
+    KEYRING.lock().files.clone()
+}
+
+/// Adds a key that opens no objects, so that [`find_by_public_key`] finds it.
+pub(super) fn remember(key: PrivateKey) {
+    KEYRING.lock().others.push(key);
 }
 
 /// Adds a passphrase for reading and for new archives.
@@ -55,7 +79,11 @@ pub(crate) fn add_passphrase(path: &Path) -> Result<()> {
     }
     let passphrase = passphrase_in(&text, path)?;
     let mut keyring = KEYRING.lock();
-    keyring.passphrases.push(passphrase.clone());
+    keyring.files.push(SecretFile {
+        path: path.to_owned(),
+        keys: Vec::new(),
+        passphrase: Some(passphrase.clone()),
+    });
     keyring.passphrase = Some(passphrase);
     Ok(())
 }
@@ -77,8 +105,7 @@ pub(crate) fn add_index_key(path: &Path) -> Result<String> {
 
 /// True if the user has passed anything to decrypt objects with.
 pub(crate) fn has_user_secrets() -> bool {
-    let keyring = KEYRING.lock();
-    !keyring.keys.is_empty() || !keyring.passphrases.is_empty()
+    !KEYRING.lock().files.is_empty()
 }
 
 pub(in crate::archive) fn passphrase() -> Result<SecretString> {
@@ -98,18 +125,17 @@ pub(crate) fn find_by_public_key(public: &str) -> Option<PrivateKey> {
 /// Decrypts an age file with the user's secrets, the index keys or the keys of opened archives; `None` if none fits.
 pub(crate) fn decrypt_with_any_key(stored: &[u8]) -> Option<Vec<u8>> {
     let others = KEYRING.lock().others.clone();
-    decrypt_with_user_secrets_and_keys(stored, &others)
+    decrypt_with(stored, &secret_files(), &others)
 }
 
-/// Decrypts an age file with the user's keys and passphrases, or with one of `others`; `None` if none fits.
-fn decrypt_with_user_secrets_and_keys(stored: &[u8], others: &[PrivateKey]) -> Option<Vec<u8>> {
-    let (keys, passphrases) = {
-        let keyring = KEYRING.lock();
-        (
-            [&keyring.keys[..], others].concat(),
-            keyring.passphrases.clone(),
-        )
-    };
+/// Decrypts an age file with the keys and passphrases in `files`, or with one of `others`; `None` if none fits.
+pub(super) fn decrypt_with(
+    stored: &[u8],
+    files: &[SecretFile],
+    others: &[PrivateKey],
+) -> Option<Vec<u8>> {
+    let mut keys = files.iter().flat_map(|it| &it.keys).chain(others);
+    let mut passphrases = files.iter().filter_map(|it| it.passphrase.clone());
     let with = |key: &dyn age::Identity| {
         let mut plain = Vec::new();
         decrypt(key, stored, &mut plain).ok().map(|()| plain)
@@ -120,8 +146,8 @@ fn decrypt_with_user_secrets_and_keys(stored: &[u8], others: &[PrivateKey]) -> O
         let _alone = SCRYPT_LOCK.lock();
         with(&key)
     };
-    let by_key = keys.iter().find_map(|key| with(&key.0));
-    by_key.or_else(|| passphrases.into_iter().find_map(with_passphrase))
+    let by_key = keys.find_map(|key| with(&key.0));
+    by_key.or_else(|| passphrases.find_map(with_passphrase))
 }
 
 /// The private key of an archive, from the first of its key files that can be opened.
@@ -133,10 +159,8 @@ pub(in crate::archive) fn unlock_archive_key(
         return Ok(key);
     }
     for (_, file) in key_files()? {
-        let plain = decrypt_with_user_secrets_and_keys(&file, &[]).unwrap_or_default();
-        let found = String::from_utf8_lossy(&plain)
-            .lines()
-            .find_map(PrivateKey::parse);
+        let plain = decrypt_with(&file, &secret_files(), &[]).unwrap_or_default();
+        let found = PrivateKey::from_key_file_text(&plain);
         if let Some(key) = found.filter(|key| key.public() == encryption.key) {
             KEYRING.lock().others.push(key.clone());
             return Ok(key);

@@ -10,6 +10,7 @@
 )]
 
 pub(crate) mod keyring;
+pub(crate) mod wrapped_key;
 
 use std::io::{Read as _, Write as _};
 
@@ -81,10 +82,7 @@ impl Recipients {
         if !self.is_passphrase() {
             return encrypt_for(&self.0, plain);
         }
-        let mut recipient = age::scrypt::Recipient::new(keyring::passphrase()?);
-        recipient.set_work_factor(SCRYPT_WORK_FACTOR);
-        let _alone = SCRYPT_LOCK.lock();
-        encrypt(&[&recipient], plain)
+        encrypt_with_passphrase(keyring::passphrase()?, plain)
     }
 }
 
@@ -146,6 +144,11 @@ impl PrivateKey {
         line.trim().parse().ok().map(PrivateKey)
     }
 
+    /// The first key in the text of a key file.
+    fn from_key_file_text(text: &[u8]) -> Option<Self> {
+        String::from_utf8_lossy(text).lines().find_map(Self::parse)
+    }
+
     pub fn public(&self) -> String {
         self.0.to_public().to_string()
     }
@@ -191,6 +194,13 @@ pub(crate) fn encrypt_for(keys: &[String], plain: &[u8]) -> Result<Vec<u8>> {
     let keys = keys.collect::<Result<Vec<_>>>()?;
     let recipients = keys.iter().map(|key| key as &dyn age::Recipient);
     encrypt(&recipients.collect::<Vec<_>>(), plain)
+}
+
+fn encrypt_with_passphrase(passphrase: secrecy::SecretString, plain: &[u8]) -> Result<Vec<u8>> {
+    let mut recipient = age::scrypt::Recipient::new(passphrase);
+    recipient.set_work_factor(SCRYPT_WORK_FACTOR);
+    let _alone = SCRYPT_LOCK.lock();
+    encrypt(&[&recipient], plain)
 }
 
 fn encrypt(recipients: &[&dyn age::Recipient], plain: &[u8]) -> Result<Vec<u8>> {

@@ -8,10 +8,12 @@
 //! - `aliases`: each name belongs to the collection that had it last.
 //! - `together`: collections that refer to each other come from one backup run.
 //!
+//! `stand_ins` says when the chosen archive takes the place of a lost one, or may be that of another cluster.
 //! An *obstacle* is the reason why a restore of all collections cannot restore one of them without a decision.
 
 mod aliases;
 mod deletions;
+mod stand_ins;
 #[cfg(test)]
 mod tenant_tests;
 #[cfg(test)]
@@ -24,6 +26,7 @@ use super::history_key::counts_for_cluster;
 use super::holdings::{Condition, Holdings};
 use super::runs::{RunRecord, runs_not_superseded};
 use crate::model::{Selector, is_meant};
+pub(crate) use stand_ins::{LossCause, Lost, Traces, order_in_archive_name};
 
 /// How many seconds older than a collection's newest archive another archive may be, if it is restored instead to keep
 /// references between collections consistent. That allows for one nightly backup, even if the next one is late.
@@ -367,32 +370,6 @@ impl<'a> Choice<'a> {
         timeline.sort_newest_first(&mut all);
         all.dedup();
         all
-    }
-
-    /// The name of the last archive that a run has made of this collection after its newest usable one, but that is not
-    /// at the destination.
-    pub fn newer_archive_recorded_but_missing(
-        &self,
-        chosen: &CollectionChoice<'_>,
-    ) -> Option<&'a str> {
-        let holdings = self.holdings;
-        let last = chosen.newest?;
-        let later = chosen
-            .meant_by
-            .iter()
-            .rev()
-            .filter(|run| holdings.timeline.is_archive_older_than_run(last, **run));
-        let members = later.flat_map(|run| &holdings.runs[*run].collections);
-        let own = members.filter(|member| {
-            member
-                .requested_and_saved_names()
-                .any(|name| name == chosen.collection)
-        });
-        let missing = own.flat_map(|it| &it.archive).find(|saved| {
-            let mut present = holdings.archives.iter().map(|it| &it.entry);
-            !present.any(|it| it.seal == saved.seal || it.file == saved.file)
-        });
-        missing.map(|it| it.file.as_str())
     }
 
     /// The total number of objects that a restore of all collections of this server writes.

@@ -13,9 +13,10 @@ use crate::cli::flags::{Environment, suggestions, values};
 pub use crate::compat::profile::{Profile, read};
 use crate::error::{Error, IoContext, Kind, Result};
 
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 19] = [
     "url",
     "grpc_url",
+    "node_urls",
     "api_key_file",
     "api_key_command",
     "token_file",
@@ -66,6 +67,8 @@ pub struct HookSettings {
 pub(crate) struct ProfileSettings {
     pub url: Option<String>,
     pub grpc_url: Option<String>,
+    /// The addresses of the nodes of the profile's cluster.
+    pub node_urls: Vec<String>,
     pub api_key_file: Option<PathBuf>,
     /// `api_key_command`, for `sh -c`
     pub api_key_command: Option<String>,
@@ -167,6 +170,7 @@ impl ConfigFileParser<'_> {
         Ok(ProfileSettings {
             url: self.read_string_value(table, "url")?,
             grpc_url: self.read_string_value(table, "grpc_url")?,
+            node_urls: self.read_string_or_list(table, "node_urls")?.collect(),
             api_key_file: self.read_path_value(table, "api_key_file")?,
             api_key_command: self.read_string_value(table, "api_key_command")?,
             token_file: self.read_path_value(table, "token_file")?,

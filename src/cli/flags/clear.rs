@@ -62,7 +62,7 @@ pub(crate) struct ClearArgs {
     pub append_only: bool,
     #[command(flatten)]
     pub keys: EncryptFlags,
-    /// Activate inactive tenants to count their objects first, eight at a time
+    /// Activate inactive tenants to count their objects first; at most eight with --where, --ids, --tenant or --method by-id
     #[arg(long, conflicts_with_all = ["skip_inactive", "with_inactive"], help_heading = "Inactive tenants")]
     pub activate_tenants: bool,
     /// Do not clear inactive tenants

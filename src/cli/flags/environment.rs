@@ -211,6 +211,11 @@ impl Environment {
             .filter(|name| self.get(name).is_some())
     }
 
+    /// True if `name` is set to the empty text, which [`Environment::get`] does not show.
+    pub(crate) fn is_set_and_empty(&self, name: &str) -> bool {
+        self.variables.get(name).is_some_and(String::is_empty)
+    }
+
     /// The value of `name`; an empty value counts as not set.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.variables
@@ -228,6 +233,8 @@ impl std::fmt::Debug for Environment {
 
 /// The result of parsing words and environment.
 pub(super) struct MatchesWithVariables {
+    /// The command that has parsed `matches`.
+    pub(super) program: Command,
     pub(super) matches: ArgMatches,
     pub(super) variables: BTreeMap<String, String>,
 }
@@ -254,6 +261,7 @@ pub(super) fn parse_with_environment(
     let mut added = flags_from_variables(&built, &typed, environment).map_err(Refusal::Usage)?;
     if added.is_empty() {
         return Ok(MatchesWithVariables {
+            program: built,
             matches: typed,
             variables: BTreeMap::new(),
         });
@@ -288,7 +296,11 @@ pub(super) fn parse_with_environment(
             .map(|flag| (flag.clone(), variable_name_for_flag(flag))),
     );
     let matches = parsed.map_err(|error| refusal_naming_variables(&error, &variables))?;
-    Ok(MatchesWithVariables { matches, variables })
+    Ok(MatchesWithVariables {
+        program: built,
+        matches,
+        variables,
+    })
 }
 
 /// The error about a negative value among the `words`, such as `-1d`, which clap would report as an unknown flag.

@@ -13,6 +13,7 @@ pub mod compare;
 pub mod copy;
 pub mod draft;
 mod elysia;
+mod empty_variables;
 pub mod env_file;
 mod environment;
 #[cfg(test)]
@@ -98,6 +99,8 @@ impl CommandLine {
         let words = Vec::from_iter(words);
         let layered = environment::parse_with_environment(&command(), words.clone(), environment)
             .map_err(|refusal| with_guessed_hint(refusal, &words, environment))?;
+        empty_variables::refuse_empty_limits(&layered.program, &layered.matches, environment)
+            .map_err(Refusal::Usage)?;
         let mut cli = Cli::from_arg_matches(&layered.matches)
             .map_err(|error| refusal_from_clap_error(&error))?;
         match &mut cli.command {

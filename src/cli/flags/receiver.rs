@@ -67,7 +67,7 @@ pub(crate) struct SchemaChangeFlags {
     /// Let the target's vectorizer compute the vectors that are missing or whose model changes; this may cost money
     #[arg(long)]
     pub revectorize: bool,
-    /// Continue although the schema of the collection differs from the original, and add the properties that it lacks
+    /// Continue although the schema of the collection differs from the original, and add the properties that it lacks; a merge may then erase values and vectors that its source lacks
     #[arg(long)]
     pub force_schema: bool,
 }

@@ -16,7 +16,7 @@ const VARIABLE_PREFIX: &str = "ELYSIACTL_";
 /// The variables that set no flag: the program's own, and those that a hook gets.
 const NON_FLAG_VARIABLES: &str = "JOURNAL_STORE COMPLETE COMPLETION_LIMIT COMMIT ENV_FILE_USED ENV_FILE_OVERRIDDEN HOOK \
     ENV_FILE_UNFOLLOWED ARCHIVE COLLECTION ERROR EXIT_CODE JOB JOBS KIND MEANING OBJECTS_DONE OBJECTS_REJECTED TEST_RETRY_DELAY \
-    TEST_SHORT_LIMIT TEST_NO_PROXY ENV_FILE_BARE_RESUME";
+    TEST_SHORT_LIMIT ENV_FILE_BARE_RESUME";
 
 /// True if this command or flag may be suggested.
 pub(super) fn is_safe_to_suggest(word: &str) -> bool {

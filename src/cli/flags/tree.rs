@@ -172,6 +172,11 @@ impl Command {
         })
     }
 
+    /// True if the command can run a job, and has the flag `--node-url`.
+    pub fn takes_node_urls(&self) -> bool {
+        self.job_flags().is_some() || matches!(self, Self::Col(ColCommand::Check(_)))
+    }
+
     /// The limits of the job; `None` if the command has no such flags.
     pub fn tuning(&self) -> Option<&TuningArgs> {
         match self {

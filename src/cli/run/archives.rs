@@ -2,6 +2,7 @@
 //! objects beside them.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::CommandContext;
 use crate::api::RestoreOptions;
@@ -15,11 +16,11 @@ use crate::cli::flags::restore::{
 };
 use crate::cli::flags::values::expand_list;
 use crate::commands::{
-    self, ArchiveChoice, ChosenArchives, OpenedArchives, Scope, Session, WantedState,
+    self, ArchiveChoice, ChosenArchives, OpenedArchives, Scope, Session, StandIns, WantedState,
     run_on_blocking_thread,
 };
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::event::{Event, Reporter as _};
+use crate::event::{Event, Reporter as _, Silent};
 use crate::journal::StateDir;
 use crate::model::{CollectionName, is_meant};
 use crate::printed::{Flag, PrintedCommand, Verb};
@@ -91,17 +92,27 @@ impl CommandContext {
         words: &[String],
         from: Option<&str>,
     ) -> Result<Vec<String>> {
+        let (paths, _) = self.find_archives_and_stand_ins(words, from).await?;
+        Ok(paths)
+    }
+
+    /// Like [`Self::find_archives`], and also returns the stand-ins among the archives that `latest` has found.
+    pub(super) async fn find_archives_and_stand_ins(
+        &self,
+        words: &[String],
+        from: Option<&str>,
+    ) -> Result<(Vec<String>, StandIns)> {
         self.find_archives_with_lazy_session(|| self.session_for_archive_selection(), words, from)
             .await
     }
 
-    /// Like [`Self::find_archives`], in a `session` that is begun only if a word is an id.
+    /// Like [`Self::find_archives_and_stand_ins`], in a `session` that is begun only if a word is an id.
     pub(super) async fn find_archives_with_lazy_session(
         &self,
         session: impl FnOnce() -> Result<Session>,
         words: &[String],
         from: Option<&str>,
-    ) -> Result<Vec<String>> {
+    ) -> Result<(Vec<String>, StandIns)> {
         let hint = self.hint_for_non_archive_argument(words, from);
         if let (Some((word, hint)), None) = (&hint, from) {
             return Err(
@@ -111,13 +122,15 @@ impl CommandContext {
         let ids = words.iter().filter(|word| !is_path(word)).cloned();
         let ids: Vec<String> = ids.collect();
         let (Some(from), false) = (from, ids.is_empty()) else {
-            return Ok(words.to_vec());
+            return Ok((words.to_vec(), StandIns::default()));
         };
         let session = session()?;
         let from = destination(from)?;
-        let found =
-            run_on_blocking_thread(move || commands::find_archives(&session, &from, &ids)).await;
-        let found = found.map_err(|error| match hint {
+        let found = run_on_blocking_thread(move || {
+            commands::find_archives_and_stand_ins(&session, &from, &ids)
+        })
+        .await;
+        let (found, stand_ins) = found.map_err(|error| match hint {
             Some((_, hint)) if error.kind() == Kind::NotFound => error.with_hint(hint),
             _ => self.add_name_suggestion_to_hint(error),
         })?;
@@ -129,7 +142,7 @@ impl CommandContext {
                 found.next()
             }
         };
-        Ok(words.iter().filter_map(path).collect())
+        Ok((words.iter().filter_map(path).collect(), stand_ins))
     }
 
     /// The hint for a command that names collections in the place of archives, and for `latest` without a destination.
@@ -229,6 +242,7 @@ impl CommandContext {
             },
             own_server: None,
             flags_for_left_out: Vec::new(),
+            is_for_drill: false,
             exclude: expand_list(&args.exclude)?,
         })
     }
@@ -244,11 +258,11 @@ impl CommandContext {
         choice.flags_for_left_out =
             options.flags_for_other_collections(args.name_suffix.as_deref());
         let session = self.session_for_archive_selection()?;
-        let from = destination(from)?;
+        let place = destination(from)?;
         let chosen =
-            run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice))
+            run_on_blocking_thread(move || commands::choose_archives(&session, &place, &choice))
                 .await;
-        let chosen = chosen.map_err(|error| match self.hint_for_split_time(args) {
+        let mut chosen = chosen.map_err(|error| match self.hint_for_split_time(args) {
             Some(hint) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => {
                 error.with_hint(hint)
             }
@@ -257,7 +271,36 @@ impl CommandContext {
         for warning in &chosen.warnings {
             self.screen.event(&Event::Warning(warning));
         }
+        self.add_stand_ins_of_latest(&args.choice, &mut chosen.stand_ins)
+            .await?;
         Ok(chosen)
+    }
+
+    /// Adds the stand-ins that `--use-archive latest` finds to `all`, because that word does not name an archive.
+    pub(super) async fn add_stand_ins_of_latest(
+        &self,
+        flags: &ArchiveChoiceFlags,
+        all: &mut StandIns,
+    ) -> Result<()> {
+        let words = &flags.use_archive;
+        if !words.iter().any(|it| is_latest(it)) {
+            return Ok(());
+        }
+        let mut session = self.session_for_archive_selection()?;
+        // The first search has printed the warnings.
+        session.reporter = Arc::new(Silent);
+        let from = flags.from.as_deref();
+        let search = self.find_archives_with_lazy_session(|| Ok(session), words, from);
+        let (paths, mut found) = Box::pin(search).await?;
+
+        for (word, named) in words.iter().zip(&paths) {
+            if !is_latest(word) {
+                found.retain(|path| path.as_path() != Path::new(named));
+            }
+        }
+        all.older_copies.extend(found.older_copies);
+        all.shared_names.extend(found.shared_names);
+        Ok(())
     }
 
     /// The hint for a restore that has taken the time of day of `--at` for a collection.

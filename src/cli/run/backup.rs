@@ -1,6 +1,6 @@
 //! `col backup`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::api::{BackupOptions, Differential, Limits, Request};
@@ -12,14 +12,17 @@ use crate::cli::flags::backup::{
 };
 use crate::cli::run::access::refuse_access_flag_with_pipe;
 use crate::cli::run::request::Connections;
-use crate::cli::run::several::{ChosenCollections, choose_collections};
+use crate::cli::run::several::{ChosenCollections, choose_collections_to_save};
 use crate::cli::run::{CommandContext, CommandOutcome, pipes, unfinished};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::{AccessOptions, KeptPeriods};
+use crate::commands::run::unlisted_collections::EarlierBackups;
 use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
-use crate::error::{Kind, Result};
+use crate::count::some_of;
+use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
-use crate::model::Selector;
+use crate::model::{CollectionName, Selector};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::storage::StorageWriteOptions;
 
 pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<CommandOutcome> {
@@ -53,7 +56,16 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         }
     }
 
-    let chosen = choose_collections(&session, &ends.main.connection, &selector(args)).await;
+    let connection = &ends.main.connection;
+    let address = connection.address()?;
+    let mut earlier = None;
+    if !archive.is_piped() {
+        earlier = Some(EarlierBackups {
+            destination: archive.folder()?,
+            cluster: archive.cluster_label.clone().unwrap_or(address.clone()),
+        });
+    }
+    let chosen = choose_collections_to_save(&session, connection, &selector(args), earlier).await;
     // No run starts in this case. Without a record, a tenant that is created again and becomes inactive would get
     // its holder from the deleted collection.
     if chosen.as_ref().is_err_and(|it| it.kind() == Kind::NotFound) {
@@ -63,6 +75,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         names,
         existing,
         unmatched,
+        forbidden,
     } = chosen?;
     if let Some((metrics, existing)) = run.screen.metrics().zip(existing) {
         metrics.set_existing_collections(existing);
@@ -71,7 +84,6 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     let destination = open_destination(run, args, &archive, &session).await?;
     drop_unused_keep_tags(run, &mut archive);
     // Two profiles that share a destination and a state directory would otherwise share their jobs and their locks.
-    let address = ends.main.connection.address()?;
     if run.from_profile.table.is_some()
         && !commands::has_unfinished_unlabelled_backup(&session.state, &address)?
     {
@@ -94,14 +106,20 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     request.selector = Some(selector(args));
     request.has_typed_names = !args.all && !run.from_profile.are_names_implied;
     request.left_out = unmatched;
-    let access = AccessOptions { new_keys_to: None };
-    request.access = args.with_access.then_some(access);
+    let with_access = args.with_access
+        || run.from_profile.is_access_implied
+            && Box::pin(commands::can_read_access(&session, &ends.servers().main)).await?;
+    request.access = with_access.then_some(AccessOptions { new_keys_to: None });
 
     let began = Instant::now();
     let mut done = run.run_new_request(&session, &ends, request).await?;
     if done.code == ExitCode::NOT_FOUND {
         record_if_collections_deleted(&session, &ends, args, is_append_only).await;
     }
+
+    done.error = done
+        .error
+        .map(|error| with_hint_for_forbidden(error, &forbidden, &destination));
 
     if args.resume.resume && !args.dry_run && !done.is_step {
         let place = commands::absolute_path(&destination).ok();
@@ -127,6 +145,27 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         run.screen.warn(&format!("old jobs are kept: {error}"));
     }
     Ok(done)
+}
+
+/// Adds to a refusal of the key how to end it if the `forbidden` collections were deleted, because the server gives the
+/// same answer then.
+fn with_hint_for_forbidden(
+    error: Error,
+    forbidden: &[CollectionName],
+    destination: &Path,
+) -> Error {
+    if forbidden.is_empty() || error.kind() != Kind::Unauthorised {
+        return error;
+    }
+    let names = Vec::from_iter(forbidden.iter().map(CollectionName::as_str));
+    let retire = PrintedCommand::new(Verb::Prune)
+        .operands(&names)
+        .with([Flag::Retire, Flag::From(printed::absolute(destination))]);
+    error.with_further_hint(&format!(
+        "if {} should no longer be saved, use --exclude or `exclude` in the profile, or delete the \
+         archives with `{retire}`",
+        some_of(&names)
+    ))
 }
 
 fn selector(args: &BackupArgs) -> Selector {

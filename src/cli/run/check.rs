@@ -9,7 +9,7 @@ use crate::cli::flags::job::ResumeArgs;
 use crate::cli::render::clean;
 use crate::cli::run::archives::looks_like_archive;
 use crate::cli::run::backup::inactive_tenant_policy;
-use crate::cli::run::replicas::override_node_addresses;
+use crate::cli::run::connect::override_node_addresses;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::choose_collections;
 use crate::cli::run::{CommandContext, CommandOutcome, unfinished_job_policy};
@@ -73,8 +73,13 @@ async fn repair(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Resul
     run.run_new_request(&session, &ends, request).await
 }
 
-async fn check(run: &CommandContext, args: &CheckArgs, limits: Limits) -> Result<CommandOutcome> {
+async fn check(
+    run: &CommandContext,
+    args: &CheckArgs,
+    mut limits: Limits,
+) -> Result<CommandOutcome> {
     let ends = Connections::to(run.connect(Purpose::Read)?);
+    ends.add_nodes_of_profiles(&mut limits);
     let session = limits.session_with_limits(&run.read_only_session()?);
     let server = Server {
         replicas: limits.replicas,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
-use crate::cli::run::{CommandContext, connect, signals, waiting};
+use crate::cli::run::{CommandContext, connect, keys, signals, waiting};
 use crate::cli::screen::{Screen, Streams};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::{self, JobOrRun};
@@ -43,7 +43,15 @@ impl JobStateLocation {
         let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
         let place = JobStateLocation(Some(opened?), Arc::default());
         place.set_checkpoint_key(line, None)?;
+        keys::load_secrets_for_checkpoint(line, environment);
         Ok(place)
+    }
+
+    /// Makes the state directory the place of the command's jobs.
+    pub fn leave_checkpoint(&mut self) {
+        if let Some(checkpoint) = self.0.take() {
+            checkpoint.delete_scratch_dir();
+        }
     }
 
     /// Gives the checkpoint the typed index key, or else that of the profile.
@@ -55,6 +63,10 @@ impl JobStateLocation {
             .command
             .checkpoint_flags()
             .and_then(|it| it.index_key.as_deref());
+        if matches!(line.command, Command::Status(_)) {
+            // The private key of the archives is kept away from the machine that watches them.
+            checkpoint.ignore_finished_jobs_with_wrapped_keys();
+        }
         let starts_jobs = !matches!(line.command, Command::Jobs(_) | Command::Status(_));
         commands::set_checkpoint_encryption_key(checkpoint, typed.or(of_profile), starts_jobs)
     }

@@ -10,6 +10,7 @@ use super::{
     CommandContext, CommandOutcome, backup, check, clear, meant_job, restore, restore_all,
     same_selection,
 };
+use crate::cli::exit::ExitCode;
 use crate::cli::flags::collections::{ColCommand, CreateArgs, LsArgs, ShowArgs};
 use crate::cli::render::render_plan;
 use crate::commands;
@@ -180,8 +181,17 @@ async fn create(run: &CommandContext, args: &CreateArgs) -> Result<CommandOutcom
     }
     let source = Destination::parse(&args.file)?;
     let word = source.path().display().to_string();
-    let found = run.find_archives(&[word], args.from.as_deref()).await?;
+    let (found, stand_ins) = run
+        .find_archives_and_stand_ins(&[word], args.from.as_deref())
+        .await?;
     let source = found.first().map_or(source.path(), Path::new);
     commands::create_collection(&session, &connection, source, name).await?;
-    Ok(CommandOutcome::default())
+
+    let mut done = CommandOutcome::default();
+    for older in stand_ins.older_copies.values() {
+        run.screen
+            .warn(&format!("the schema may be outdated, because {older}"));
+        done.code = ExitCode::INCOMPLETE;
+    }
+    Ok(done)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use super::super::config::address::Address;
 use super::super::config::profile::ProfileSettings;
 use super::super::config::secrets::Credential;
 use super::super::config::{
@@ -10,7 +11,7 @@ use super::super::config::{
 };
 use crate::cli::flags::globals::HeaderArg;
 use crate::cli::flags::servers::TargetArgs;
-use crate::cli::flags::{Environment, GlobalConnectionFlags};
+use crate::cli::flags::{Environment, GlobalConnectionFlags, variable_name_for_flag};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::Result;
 use crate::journal::{Reached, StoreKind};
@@ -27,6 +28,8 @@ pub(super) struct ResolvedConnection {
     pub is_default: bool,
     /// What a job records about the connection.
     pub reached: Reached,
+    /// The addresses that the profile has for the nodes of this server.
+    pub node_urls: Vec<String>,
     /// Names that the profile protects.
     pub protect: Vec<String>,
     /// Warnings for the user, one sentence fragment each.
@@ -137,12 +140,41 @@ fn connect_with_settings(
     Ok(ResolvedConnection {
         hints: BTreeMap::from([(KEY_HINT, api_key_location_hint(&settings, environment))]),
         reached: settings.reached(),
+        node_urls: node_urls_of_profile(&settings, environment)?,
         connection: settings.connect()?,
         origin: settings.url.origin.to_string(),
         is_default: settings.url.origin == Origin::Default,
         protect: settings.protect,
         warnings: settings.warnings,
     })
+}
+
+/// The `node_urls` of the profile in `settings`; empty unless these settings reach the profile's own server. A profile
+/// without `url` is about the server of the environment or the default one, and not about an address in a flag.
+fn node_urls_of_profile(settings: &Settings, environment: &Environment) -> Result<Vec<String>> {
+    let Some(name) = &settings.profile else {
+        return Ok(Vec::new());
+    };
+    let profile = config::require_profile_if_named(Some(&name.value), environment)?;
+    let is_own_server = match &profile.url {
+        Some(url) => Address::parse(url)?.is_same_server(&Address::parse(&settings.url.value)?),
+        None => !matches!(settings.url.origin, Origin::Flag(_) | Origin::Job(_)),
+    };
+    let mut nodes = Vec::new();
+    if is_own_server {
+        override_node_addresses(&mut nodes, &profile.node_urls)?;
+    }
+    Ok(nodes)
+}
+
+/// Replaces the node addresses in `nodes` with the `typed` ones, if there are any. Refuses an address with a secret
+/// before anything records it.
+pub(super) fn override_node_addresses(nodes: &mut Vec<String>, typed: &[String]) -> Result<()> {
+    if !typed.is_empty() {
+        let checked = typed.iter().map(|it| Ok(Address::parse(it)?.to_string()));
+        *nodes = checked.collect::<Result<_>>()?;
+    }
+    Ok(())
 }
 
 /// The settings that choose the server for one side of a copy or a comparison. A profile in front of the name, or
@@ -159,11 +191,12 @@ pub(super) struct ServerChoice<'a> {
 }
 
 impl ServerChoice<'_> {
-    pub fn connect(
+    /// The flags and the variables that hold for this side.
+    fn own_settings(
         &self,
         globals: &GlobalConnectionFlags,
         environment: &Environment,
-    ) -> Result<ResolvedConnection> {
+    ) -> (GlobalConnectionFlags, Environment) {
         let mut globals = globals.clone();
         let mut environment = environment.clone();
         let target = self.target;
@@ -199,11 +232,30 @@ impl ServerChoice<'_> {
             args.client_cert.clone_from(&target.target_client_cert);
             args.client_key.clone_from(&target.target_client_key);
         }
+        (globals, environment)
+    }
 
+    /// The addresses that the profile has for the nodes of this side's server. Reads no secret.
+    pub fn node_urls(
+        &self,
+        globals: &GlobalConnectionFlags,
+        environment: &Environment,
+    ) -> Result<Vec<String>> {
+        let (globals, environment) = self.own_settings(globals, environment);
+        let settings = resolve_settings(&globals, &environment, self.purpose, None)?;
+        node_urls_of_profile(&settings, &environment)
+    }
+
+    pub fn connect(
+        &self,
+        globals: &GlobalConnectionFlags,
+        environment: &Environment,
+    ) -> Result<ResolvedConnection> {
+        let (globals, environment) = self.own_settings(globals, environment);
         let mut connected = connect(&globals, &environment, self.purpose, None)?;
         if let Some(profile) = self.profile {
             connected.point_grpc_hints_to_profile(profile);
-        } else if target.target_url.is_some() {
+        } else if self.target.target_url.is_some() {
             connected.point_hints_to_target_flags();
         }
 
@@ -331,7 +383,18 @@ pub(super) fn setting_rows_with_origins(
         &settings,
         state_dir_with_origin(globals, environment).ok().as_ref(),
     );
+    let mut nodes = node_urls_of_profile(&settings, environment)?;
     if let Some(name) = settings.profile.map(|profile| profile.value) {
+        if !nodes.is_empty() {
+            let mut origin = Origin::Profile(name.clone());
+            let variable = variable_name_for_flag("node-url");
+            if let Some(value) = environment.get(&variable) {
+                let typed = Vec::from_iter(value.split(',').map(str::to_owned));
+                override_node_addresses(&mut nodes, &typed)?;
+                origin = Origin::Environment(variable);
+            }
+            rows.push(["node-urls".to_owned(), nodes.join(", "), origin.to_string()]);
+        }
         if profile.append_only {
             let origin = Origin::Profile(name.clone()).to_string();
             rows.push(["append-only".to_owned(), "yes".to_owned(), origin]);

@@ -16,7 +16,7 @@ use crate::cli::numbers;
 use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::request::{DrillSettings, Work};
+use crate::commands::request::{DrillSettings, LeftOut, Work};
 use crate::commands::{
     self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session,
     run_on_blocking_thread,
@@ -62,6 +62,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
 
     let exclude = args.exclude.clone();
     let own_server = run.from_profile.server.clone();
+    let jobs = run.read_only_state_dir().ok();
     let groups = run_on_blocking_thread(move || {
         let latest = |collections, exclude| {
             let cluster = cluster.clone();
@@ -72,35 +73,48 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
                 },
                 exclude,
                 own_server: own_server.clone(),
+                is_for_drill: true,
                 ..ArchiveChoice::default()
             };
-            commands::choose_archives(&session, &from, &choice).map(|chosen| chosen.paths)
+            commands::choose_archives(&session, &from, &choice)
         };
-        let paths = latest(names, exclude)?;
-        if let Some(path) = named.filter(|it| !paths.contains(it)) {
-            return Err(not_latest_archive_error(&path));
+        let mut chosen = latest(names.clone(), exclude).map_err(|error| {
+            let error = match &jobs {
+                Some(jobs) => commands::mention_job_without_archive(jobs, error),
+                None => error,
+            };
+            commands::as_loss_of_last_archive(&session, &from, &names, error)
+        })?;
+        if let Some(path) = named {
+            if !chosen.paths.contains(&path) {
+                return Err(not_latest_archive_error(&path));
+            }
+            chosen.stand_ins.retain(|it| *it != path);
         }
-        commands::group_archives_by_references(&session, &from, paths, &settings, |name| {
-            latest(vec![name.to_string()], Vec::new())
-        })
+        let held = chosen.held.iter();
+        let left_out = Vec::from_iter(held.map(|(name, error)| LeftOut::from_error(name, error)));
+        let groups =
+            commands::group_archives_by_references(&session, &from, chosen, &settings, |name| {
+                latest(vec![name.to_string()], Vec::new())
+            })?;
+        Ok((groups, left_out))
     });
 
-    let work = Work::Drill(
-        groups
-            .await
-            .map_err(|error| match run.read_only_state_dir() {
-                Ok(jobs) => {
-                    let error = commands::mention_job_without_archive(&jobs, error);
-                    commands::mention_stopped_drill(&jobs, error)
-                }
-                Err(_) => error,
-            })?,
-    );
+    let (groups, left_out) = groups
+        .await
+        .map_err(|error| match run.read_only_state_dir() {
+            Ok(jobs) => {
+                let error = commands::mention_job_without_archive(&jobs, error);
+                commands::mention_stopped_drill(&jobs, error)
+            }
+            Err(_) => error,
+        })?;
     let mut request = Request::new(
-        work,
+        Work::Drill(groups),
         run.override_limits_with_tuning(&args.tuning, Limits::default()),
     );
     request.selector = Some(selector);
+    request.left_out = left_out;
 
     let ends = Connections::to(run.connect(Purpose::Write)?);
     let session = run.session_for_jobs(&args.tuning, &args.resume)?;

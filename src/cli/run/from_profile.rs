@@ -39,6 +39,8 @@ pub(super) struct ProfileAdditions {
     pub is_output_implied: bool,
     /// True if the table chooses the collections of a backup, because the user has typed no name.
     pub are_names_implied: bool,
+    /// True if a backup includes roles and users where it can read them, because nothing says whether it should.
+    pub is_access_implied: bool,
     /// The address of the server whose backups the table describes.
     pub server: Option<String>,
     pub periods: KeptPeriods,
@@ -201,6 +203,8 @@ impl ProfileAdditions {
             }
             if is_whole {
                 add_flags_from_table(draft, table, "with_access");
+                self.is_access_implied = table.text("with_access").is_none()
+                    && draft.typed_or_environment_value("with-access").is_none();
             }
             if is_whole && self.table.is_some() {
                 add_flags_from_table(draft, table, "metrics_file");

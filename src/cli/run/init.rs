@@ -67,7 +67,7 @@ pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<Command
     }
 
     let place = Path::new(&output);
-    let (trial, starts_over) =
+    let starts_over =
         check_backup_prerequisites(run, args, &settings, place, is_append_only).await?;
     if starts_over {
         mark_as_backup_destination(place, false)?;
@@ -76,7 +76,7 @@ pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<Command
         ));
     }
     if before.backup.is_none() {
-        set_recommended_backup_settings(&mut edit, trial.reads_access)?;
+        set_recommended_backup_settings(&mut edit)?;
     }
     let written = require_profile_if_named(Some(name), &edit.applied_to(&run.environment))?;
     edit.save()?;
@@ -117,14 +117,14 @@ fn choose_archive_destination(
 }
 
 /// Tries the server, the destination and the encryption keys, and prints the findings. Fails if a backup would fail.
-/// Also returns true if the earlier archives at `place` are gone, and the backups start over.
+/// Returns true if the earlier archives at `place` are gone, and the backups start over.
 async fn check_backup_prerequisites(
     run: &CommandContext,
     args: &InitArgs,
     settings: &Settings,
     place: &Path,
     is_append_only: bool,
-) -> Result<(BackupTrial, bool)> {
+) -> Result<bool> {
     let session = run.read_only_session()?;
     let mut trial = BackupTrial::default();
     trial
@@ -155,7 +155,7 @@ async fn check_backup_prerequisites(
             .with_kept("no profile was written")
             .with_hint("solve the problems above, and run the same command again"));
     }
-    Ok((trial, starts_over))
+    Ok(starts_over)
 }
 
 /// Prints where the profile was saved, its rules of retention, and the lines for `crontab`.
@@ -332,12 +332,11 @@ fn set_encryption_keys(edit: &mut ProfileEdit, run: &CommandContext) -> Result<(
     Ok(())
 }
 
-fn set_recommended_backup_settings(edit: &mut ProfileEdit, with_access: bool) -> Result<()> {
+fn set_recommended_backup_settings(edit: &mut ProfileEdit) -> Result<()> {
     edit.set(BACKUP_TABLE_NAME, "format", "jsonl")?;
     for key in ["activate_tenants", "verify", "resume"] {
         edit.set(BACKUP_TABLE_NAME, key, true)?;
     }
-    edit.set(BACKUP_TABLE_NAME, "with_access", with_access)?;
     for (key, count) in [
         ("keep_last", 7_i64),
         ("keep_daily", 7),

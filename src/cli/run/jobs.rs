@@ -18,7 +18,7 @@ use crate::cli::flags::restore::{RestoreArgs, is_path, refuse_verify_with_kept_r
 use crate::cli::numbers::{duration, format_to_minute};
 use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::report::{account, overview};
-use crate::cli::run::replicas::override_node_addresses;
+use crate::cli::run::connect::override_node_addresses;
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, named};
 use crate::commands::request::{Task, Work};
@@ -455,6 +455,7 @@ async fn connect_to_cancel(
         for target in job.spec.identity.targets() {
             let mut plan = Plan::new(format!("cancel job {id} and delete collection `{target}`"));
             plan.field("server", &ends.main.connection.url);
+            RecordedJob::of(job).add_foreign_objects_to_deletion_plan(target, &mut plan)?;
             let asker = run.confirmation_prompter(session, args.force, &ends.main.protect);
             asker.confirm_deletion_by_name(&plan, target).await?;
         }

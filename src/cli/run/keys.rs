@@ -9,9 +9,12 @@ use serde_json::json;
 use super::{CommandContext, CommandOutcome};
 use crate::api::Outcomes;
 use crate::archive::encryption::{PrivateKey, Recipients, keyring};
+use crate::cli::config::find_named_or_default_profile;
 use crate::cli::flags::backups::{RekeyArgs, destination};
 use crate::cli::flags::keys::EncryptionKeySettings;
 use crate::cli::flags::values::expand_some;
+use crate::cli::flags::{CommandLine, Environment, variable_name_for_flag};
+use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::EncryptTo;
 use crate::commands::{self, Outcome, Scope, run_on_blocking_thread};
 use crate::count::counted;
@@ -34,6 +37,39 @@ fn with_profile_defaults(
     typed.passphrase_file = typed.passphrase_file.or(profile.passphrase_file);
     typed.index_key = typed.index_key.or(profile.index_key);
     typed
+}
+
+/// The encryption settings of the command `line`, completed from its profile.
+pub(super) fn key_settings_with_profile(
+    line: &CommandLine,
+    environment: &Environment,
+) -> Result<EncryptionKeySettings> {
+    let name = line.globals.connection.profile.as_deref();
+    let profile = find_named_or_default_profile(name, environment)?.unwrap_or_default();
+    let typed = line.command.encryption_key_settings().unwrap_or_default();
+    Ok(with_profile_defaults(typed, profile.keys))
+}
+
+/// Loads the secrets of the command `line` before it reads its checkpoint, which they may have to open. A pipe can be read
+/// only once, so it is left to the command, and so are all errors.
+pub(super) fn load_secrets_for_checkpoint(line: &CommandLine, environment: &Environment) {
+    let is_resume = line.command.resume_or_finish_flags().is_some();
+    let settings = if is_resume {
+        // The job says which profile it has.
+        line.command.encryption_key_settings()
+    } else if line.command.lacks_job_id() {
+        key_settings_with_profile(line, environment).ok()
+    } else {
+        None
+    };
+    let settings = settings.unwrap_or_default();
+    let files = settings
+        .decrypt_with
+        .iter()
+        .chain(&settings.passphrase_file);
+    for file in files.filter(|it| it.is_file()) {
+        let _ = keyring::add_keys_or_passphrase(file);
+    }
 }
 
 impl CommandContext {
@@ -75,6 +111,7 @@ impl CommandContext {
             ));
         }
         if keys.is_empty() && settings.passphrase_file.is_none() {
+            refuse_empty_encryption_variables(&self.environment)?;
             let message = "--index-key is for encrypted archives";
             return if typed.index_key.is_some() && self.place.0.is_none() {
                 Err(Error::new(Kind::Usage, message).with_hint("pass --encrypt-to, too"))
@@ -92,6 +129,18 @@ impl CommandContext {
         }
         Ok(Some(EncryptTo { keys, index_key }))
     }
+}
+
+/// Fails if a variable that would encrypt new archives is set and empty. It is for a command that has no other key, and
+/// would write plain archives.
+fn refuse_empty_encryption_variables(environment: &Environment) -> Result<()> {
+    let variables = ["encrypt-to", "passphrase-file"].map(variable_name_for_flag);
+    let Some(variable) = variables.iter().find(|it| environment.is_set_and_empty(it)) else {
+        return Ok(());
+    };
+    let message = format!("`{variable}` is empty, so the archive would not be encrypted");
+    let hint = format!("give `{variable}` a value, or unset it to write a plain archive");
+    Err(usage_error_nothing_changed(message).with_hint(hint))
 }
 
 fn load_into_keyring(settings: &EncryptionKeySettings) -> Result<()> {

@@ -21,6 +21,7 @@ mod init;
 mod jobs;
 mod keys;
 mod leftovers;
+mod local_job;
 mod meant_job;
 mod monitor;
 mod pipes;
@@ -110,6 +111,9 @@ pub fn run() -> ExitCode {
     let mut place = JobStateLocation::default();
     let recalled = parsed.and_then(|line| {
         place = JobStateLocation::open(&line, &environment).map_err(Refusal::Usage)?;
+        if local_job::goes_without_checkpoint(&line, &environment, &place) {
+            place.leave_checkpoint();
+        }
         let (words, line) = unfinished::fill_in_unfinished_job(&words, line, &place, &environment);
         surroundings::apply_recorded_flags_and_environment(&words, line, &place, &mut environment)
     });
@@ -168,6 +172,10 @@ fn run_command_line(
     let state_dir = place.path(&line, &environment).ok();
     same_command::set_printed_command_locations(&line, &environment, &place);
     print_opening_warnings(&screen, &line, &environment, &from_profile, &resumed);
+    let has_left_checkpoint = line.command.checkpoint_location().is_some() && place.0.is_none();
+    if has_left_checkpoint && matches!(line.command, Command::Col(_)) {
+        screen.note(local_job::NOTE);
+    }
     // The command reports a mistake in the profile when it needs the profile.
     let profile = read_profile(&line, &environment, &resumed).ok();
     // A hook that itself runs elysiactl does not run the hooks of the profile again.

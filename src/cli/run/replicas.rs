@@ -1,7 +1,13 @@
-//! The flags about the replicas of a cluster.
+//! The flags about the replicas of a cluster, and the `node_urls` of a profile, which stand in for `--node-url`.
 
-use crate::cli::config::address::Address;
-use crate::cli::flags::servers::{ConsistencyLevel, ReplicaFlags};
+use crate::api::Limits;
+use crate::cli::config::Purpose;
+use crate::cli::flags::servers::{ConsistencyLevel, ReplicaFlags, TargetArgs};
+use crate::cli::run::CommandContext;
+use crate::cli::run::connect::{ServerChoice, override_node_addresses};
+use crate::cli::run::ends::SideArgument;
+use crate::cli::run::request::Connections;
+use crate::commands::End;
 use crate::error::Result;
 use crate::weaviate::{Consistency, Replicas};
 
@@ -19,12 +25,45 @@ impl ReplicaFlags {
     }
 }
 
-/// Replaces the node addresses in `nodes` with the `typed` ones, if there are any. Refuses an address with a secret
-/// before anything records it.
-pub(super) fn override_node_addresses(nodes: &mut Vec<String>, typed: &[String]) -> Result<()> {
-    if !typed.is_empty() {
-        let checked = typed.iter().map(|it| Ok(Address::parse(it)?.to_string()));
-        *nodes = checked.collect::<Result<_>>()?;
+impl Connections {
+    /// Gives `limits` the nodes that the profiles name, for each server whose nodes no flag and no earlier attempt has
+    /// named.
+    pub(super) fn add_nodes_of_profiles(&self, limits: &mut Limits) {
+        let first = self.source.as_ref().unwrap_or(&self.main);
+        if limits.replicas.node_urls.is_empty() {
+            limits.replicas.node_urls.clone_from(&first.node_urls);
+        }
+        // A copy within one server gives its target the nodes of its source.
+        let is_same_server = first.connection.url == self.main.connection.url;
+        let shares_nodes = is_same_server && !limits.replicas.node_urls.is_empty();
+        if self.source.is_some() && !shares_nodes && limits.target_node_urls.is_empty() {
+            limits.target_node_urls.clone_from(&self.main.node_urls);
+        }
     }
-    Ok(())
+}
+
+impl CommandContext {
+    /// The replica settings that the profile has for one `end` of a comparison, which the user has typed as `word`.
+    /// `target` has the `--target-…` flags that apply to this end.
+    pub(super) fn replicas_of_profile(
+        &self,
+        word: &str,
+        end: &End,
+        target: &TargetArgs,
+    ) -> Result<Replicas> {
+        if matches!(end, End::Archive(_)) {
+            return Ok(Replicas::default());
+        }
+        let written = SideArgument::parse(word)?;
+        let server = ServerChoice {
+            profile: written.profile(),
+            target,
+            headers: &[],
+            purpose: Purpose::Read,
+        };
+        Ok(Replicas {
+            node_urls: server.node_urls(&self.line.globals, &self.environment)?,
+            ..Replicas::default()
+        })
+    }
 }

@@ -139,6 +139,9 @@ impl CommandContext {
         ends: &Connections,
         request: &mut Request,
     ) -> Result<Runner> {
+        if self.line.command.takes_node_urls() {
+            ends.add_nodes_of_profiles(&mut request.limits);
+        }
         let surroundings = RecordedInvocation::of(&self.line, &self.environment, &self.resumed)
             .retain_settings_trusted_at(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {

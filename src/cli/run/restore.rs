@@ -97,12 +97,9 @@ async fn restore_chosen_archives(
     backup_before_deletion_settings(run, args)?;
 
     let (ends, session) = connected.map_or_else(connect, Ok)?;
-    // A job must not be given an archive that this command is going to refuse.
-    let is_refused = args.replace && !chosen.older_copies.is_empty();
-    if args.resume.restart
-        && !is_refused
-        && let Some(earlier) = earlier
-    {
+    let mut restarted = if args.resume.restart { earlier } else { None };
+    // A job must not be given an archive that this command is going to refuse, so stand-ins are checked first.
+    if let Some(earlier) = restarted.take_if(|_| chosen.stand_ins.is_empty()) {
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
 
@@ -129,6 +126,11 @@ async fn restore_chosen_archives(
         if !args.force && (args.choice.run.is_some() || args.choice.at.is_some()) {
             opened.mark_archives_emptied_by_loss(&chosen);
         }
+    }
+
+    Box::pin(opened.refuse_overwriting_with_stand_ins(&session, server, &chosen.stand_ins)).await?;
+    if let Some(earlier) = restarted {
+        commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
 
     run.warn_of_omitted_roles(&session, args, &opened.requests)
@@ -311,7 +313,7 @@ async fn find_explicitly_named_archives(
         );
     }
 
-    let found = run.find_archives(words, from).await?;
+    let (found, mut stand_ins) = run.find_archives_and_stand_ins(words, from).await?;
     let mut paths: Vec<PathBuf> = found.into_iter().map(PathBuf::from).collect();
     let latest = words.iter().zip(&paths);
     let latest = latest.filter(|(word, _)| is_latest(word) && from.is_some());
@@ -320,12 +322,6 @@ async fn find_explicitly_named_archives(
     let replacements = run
         .replacement_archive_paths(&flags.use_archive, from)
         .await?;
-    let latest = Vec::from_iter(
-        points
-            .iter()
-            .filter(|it| !replacements.contains(it))
-            .cloned(),
-    );
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
         commands::substitute_user_chosen_archives(
@@ -335,24 +331,14 @@ async fn find_explicitly_named_archives(
         )?;
     }
 
-    let mut chosen = ChosenArchives {
+    stand_ins.retain(|path| paths.contains(path) && !replacements.contains(path));
+    run.add_stand_ins_of_latest(flags, &mut stand_ins).await?;
+    Ok(ChosenArchives {
         paths,
         points,
+        stand_ins,
         ..ChosenArchives::default()
-    };
-    if !args.replace || latest.is_empty() {
-        return Ok(chosen);
-    }
-    let Some(from) = from else {
-        return Ok(chosen);
-    };
-    let session = run.session_for_archive_selection()?;
-    let from = destination(from)?;
-    commands::run_on_blocking_thread(move || {
-        chosen.note_older_copies(&session, &from, &latest)?;
-        Ok(chosen)
     })
-    .await
 }
 
 /// Builds from the flags the options for reading a file that another program has written.

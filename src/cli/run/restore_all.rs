@@ -14,8 +14,8 @@ use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
 use crate::commands::request::{LeftOut, RestoreAllRequest};
 use crate::commands::{
-    self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, Session, Triage,
-    Triaged, Unfinished,
+    self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, Session, StandIns,
+    Triage, Triaged, Unfinished,
 };
 use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
@@ -127,6 +127,7 @@ async fn archives_of_unfinished_job(
 ) -> Result<ChosenArchives> {
     let mut paths = Vec::from_iter(earlier.archives().map(|archive| archive.path.to_owned()));
     let mut replacements = Vec::new();
+    let mut stand_ins = StandIns::default();
     if earlier.archives().any(|archive| archive.is_damaged) {
         let now = run.choose_archives(args, options, from).await?;
         let damaged = BTreeSet::from_iter(
@@ -141,11 +142,13 @@ async fn archives_of_unfinished_job(
                 .filter(|(name, _)| damaged.contains(name.as_str()))
                 .map(|(_, path)| path),
         );
+        stand_ins = now.stand_ins;
+        stand_ins.retain(|path| replacements.contains(path));
     }
-    replacements.extend(
-        run.replacement_archive_paths(&args.choice.use_archive, Some(from))
-            .await?,
-    );
+    let named = run
+        .replacement_archive_paths(&args.choice.use_archive, Some(from))
+        .await?;
+    replacements.extend(named);
     let session = run.session_for_archive_selection()?;
     commands::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
         .map_err(|error| {
@@ -155,11 +158,22 @@ async fn archives_of_unfinished_job(
                 printed::jobs_resume(&id)
             ))
         })?;
-    Ok(same_selection::recorded_archive_choice(earlier, &paths))
+
+    let mut chosen = same_selection::recorded_archive_choice(earlier, &paths);
+    chosen
+        .superseded
+        .retain(|path, _| !replacements.contains(path));
+    chosen
+        .doubtful_sources
+        .retain(|path, _| !replacements.contains(path));
+    run.add_stand_ins_of_latest(&args.choice, &mut stand_ins)
+        .await?;
+    chosen.stand_ins = stand_ins;
+    Ok(chosen)
 }
 
 /// Sorts out which requests the job carries out. Also returns whether a collection that is already restored lacks
-/// tenants, has a flawed archive or is not wholly verified. Adds the collections that need a decision to `held`.
+/// tenants, has a flawed archive or a stand-in, or is not wholly verified. Adds the collections that need a decision to `held`.
 async fn select_restores_to_run(
     run: &CommandContext,
     session: &Session,
@@ -202,6 +216,7 @@ async fn select_restores_to_run(
             }
             Triage::Done(earlier, verdict) => {
                 is_incomplete |= verdict == Some(Verdict::Incomplete);
+                is_incomplete |= request.warn_if_stand_in(session);
                 let id = &earlier.job.job;
                 run.report_already_restored(&request, id, verdict);
                 run.screen

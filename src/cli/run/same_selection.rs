@@ -87,6 +87,10 @@ pub(super) fn recorded_archive_choice(
         chosen
             .superseded
             .extend(lost.map(|why| (path.clone(), why)));
+        let doubt = options.doubtful_source.clone();
+        chosen
+            .doubtful_sources
+            .extend(doubt.map(|why| (path.clone(), why)));
         chosen
             .outdated
             .extend(options.has_later_backup.then(|| path.clone()));
@@ -168,7 +172,8 @@ async fn choose_archives_silently(
     session.reporter = Arc::new(Silent);
     if !args.choice.selects_by_collection_name() {
         let found = run.find_archives_with_lazy_session(|| Ok(session), &args.files, Some(from));
-        return Ok(found.await?.into_iter().map(PathBuf::from).collect());
+        let (paths, _) = found.await?;
+        return Ok(paths.into_iter().map(PathBuf::from).collect());
     }
     let choice = run.archive_choice(&args.files, &args.choice, from).await?;
     let from = destination(from)?;

@@ -1,6 +1,7 @@
 //! Which collections the user means by names and patterns.
 
 use crate::commands::request::LeftOut;
+use crate::commands::run::unlisted_collections::EarlierBackups;
 use crate::commands::{self, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
@@ -15,6 +16,8 @@ pub(super) struct ChosenCollections {
     pub existing: Option<Vec<CollectionName>>,
     /// The patterns that match no collection. The command must fail for each of them as it does for a missing name.
     pub unmatched: Vec<LeftOut>,
+    /// Those of the `names` that earlier backups have saved, and that the key may no longer read.
+    pub forbidden: Vec<CollectionName>,
 }
 
 /// The collections that are named or match a pattern, without the excluded ones. Fails if none is left.
@@ -22,6 +25,17 @@ pub(super) async fn choose_collections(
     session: &Session,
     connection: &Connection,
     choice: &Selector,
+) -> Result<ChosenCollections> {
+    choose_collections_to_save(session, connection, choice, None).await
+}
+
+/// Like [`choose_collections`], but a pattern also matches the collections of the `earlier` backups that the key may no
+/// longer read.
+pub(super) async fn choose_collections_to_save(
+    session: &Session,
+    connection: &Connection,
+    choice: &Selector,
+    earlier: Option<EarlierBackups>,
 ) -> Result<ChosenCollections> {
     let typed = choice.names.iter().filter(|it| !is_pattern(it));
     let typed = Vec::from_iter(typed.flat_map(|it| CollectionName::parse(it)));
@@ -36,7 +50,15 @@ pub(super) async fn choose_collections(
         Vec::new()
     };
     let there = definitions.iter().map(Definition::name);
-    let there = there.collect::<Result<Vec<CollectionName>>>()?;
+    let mut there = there.collect::<Result<Vec<CollectionName>>>()?;
+    let mut forbidden = Vec::new();
+    if choice.has_pattern()
+        && let Some(earlier) = earlier
+    {
+        let found = earlier.find_forbidden_collections(session, connection, choice, &there);
+        forbidden = Box::pin(found).await?;
+        there.extend(forbidden.iter().cloned());
+    }
 
     idle.retain(|it| !matches_any(it, &there));
     for pattern in idle {
@@ -96,6 +118,7 @@ pub(super) async fn choose_collections(
         names,
         existing: needs_list.then_some(there),
         unmatched,
+        forbidden,
     })
 }
 

@@ -135,7 +135,8 @@ impl CommandContext {
                 .remedy
                 .map(|it| self.screen.names.in_text(&it).into_owned());
             // Each JSON line is read alone, so it keeps its command.
-            let data = json!(finding);
+            let mut data = json!(finding);
+            data["level"] = finding.level().into();
             let reference = same_as_above_text(&finding, &above);
             above.push(finding.clone());
             finding.remedy = reference.or(finding.remedy);
@@ -172,10 +173,10 @@ fn same_as_above_text(finding: &Finding, above: &[Finding]) -> Option<String> {
 /// Formats a finding, with its remedy below it. It is not wrapped here. For a narrow terminal, and for a pipe or a file
 /// (`terminal_width` is `None`), each command of the remedy gets its own line.
 fn format_finding(finding: &Finding, terminal_width: Option<usize>) -> String {
-    let mark = match (finding.is_problem, finding.is_note) {
-        (true, _) => "PROBLEM",
-        (false, true) => "note",
-        (false, false) => "ok",
+    let mark = if finding.is_problem {
+        "PROBLEM"
+    } else {
+        finding.level()
     };
     let mut text = format!(
         "{mark:7}  {:11}  {}",

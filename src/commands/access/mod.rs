@@ -15,6 +15,7 @@ mod verb;
 use crate::archive::Archive;
 use crate::commands::compare::diff::{Comparison, DiffRequest, Difference, End};
 use crate::commands::live::lookup;
+use crate::commands::recorded::is_resumable_exit_code;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
@@ -38,6 +39,15 @@ pub(super) async fn read_rules_for_backup(
         counted(rules.assignments.len() as u64, "assignment")
     ));
     Ok(rules)
+}
+
+/// True if the server has roles and the key may read them with their users, so that a backup can include them. Fails
+/// only if the server does not answer, or the command is interrupted.
+pub(crate) async fn can_read_access(session: &Session, server: &Server) -> Result<bool> {
+    match connect_and_read_rules(session, server).await {
+        Err(error) if is_resumable_exit_code(error.kind().exit_code()) => Err(error),
+        read => Ok(read.is_ok()),
+    }
 }
 
 /// Removes the permissions whose names the server does not list, which a target would widen to `*`, and warns of each.

@@ -211,7 +211,8 @@ pub(super) async fn check_and_plan_write_block(
             .with_kept("nothing was changed")
             .with_hint("stop the applications that write, and leave --block-writes out"));
     }
-    check_completeness_provable(session, client, &request.collection, "--block-writes").await?;
+    check_completeness_provable(session, client, &request.collection, "--block-writes", true)
+        .await?;
     let largest = seen.counts.iter().max_by_key(|(_, count)| count);
     let tenant = largest.map(|(tenant, _)| tenant.clone());
     let source = seen.live.new_object_source(seen.fields, tenant);

@@ -204,9 +204,11 @@ impl Backup<'_> {
             StaleReplicaCheck::new(self.session, &waiting, &self.client, name, all.clone())
                 .with_tenant_tracker(presence)
                 .with_recorded_read_start(progress.clone());
-        if facts.created_archive()?.counted != at_end.counted
-            || !self.client.counts_by_replica_majority()
-        {
+        let is_in_use = counts[1] != counts[2];
+        if is_in_use && self.knows_tenants_to_measure(counts[0]) {
+            Box::pin(check.measure_after_earlier_read()).await?;
+        }
+        if is_in_use || !self.client.counts_by_replica_majority(name) {
             check.await_replica_repair_round().await?;
         }
 
@@ -222,12 +224,9 @@ impl Backup<'_> {
                 // An object that was rewritten during the backup counts as added. So an added object may have
                 // existed before, and have been missing on the replica that was read.
                 let may_lack = census.lost > 0 || census.added > 0 && !self.client.has_node_urls();
-                record.record_and_warn_if_unproven(assurance.map(|it| {
-                    if may_lack {
-                        ReplicaReadGuarantee::Unproven
-                    } else {
-                        it
-                    }
+                record.record(assurance.map(|it| match it {
+                    ReplicaReadGuarantee::Proven if may_lack => ReplicaReadGuarantee::Unproven,
+                    other => other,
                 }))?;
                 return Ok(Compared {
                     census,

@@ -10,11 +10,12 @@ use crate::commands::backup::base_and_keys::Lineage;
 use crate::commands::backup::lease::{self, Lease};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::stream::PipedDocument;
+use crate::commands::backup::unmeasured::counts_as_complete_backup;
 use crate::commands::backup::{BackupOptions, recorded_archive_name};
 use crate::commands::compare::verify::stage;
 use crate::commands::inventory::description::save_summary_file;
 use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::record;
+use crate::commands::inventory::{describe_backup_filters, record};
 use crate::commands::live::handle::Fields;
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::obligations;
@@ -117,7 +118,7 @@ pub(in crate::commands) fn complete_killed_backup_records(
             };
             let summary = report::read_finished_job_summary(folder)?;
             finished.write_report_and_catalogue(&summary)?;
-            if summary.verdict == Verdict::Complete && stage::WANTED.is_in(job) {
+            if counts_as_complete_backup(job) && stage::WANTED.is_in(job) {
                 record::check_if_unmarked(session, storage, &recorded_archive_name(folder)?)?;
             }
         }
@@ -215,6 +216,18 @@ impl FinishedBackup<'_> {
                 "differential",
                 base.differential_as_json(&changes),
             )?;
+        }
+        // If the archive is moved away, only its report shows that it was no backup of the whole collection.
+        let selection = describe_backup_filters(&archive.header().options);
+        if !selection.is_empty() {
+            report::add_to_report(self.folder, "selection", selection)?;
+            if archive.is_encrypted() {
+                // The key of the whole report leaves with the archive. Without `tenants`, this report would say that
+                // the backup has read no tenant.
+                let outline = br#"{"selection":"encrypted","tenants":"encrypted"}"#;
+                let name = REPORT.name(&recorded_archive_name(self.folder)?);
+                self.storage.put(&name, outline)?;
+            }
         }
         report::add_archive_details(self.folder, &account)
     }

@@ -114,8 +114,9 @@ impl Backup<'_> {
             Some(undecided) if !undecided.is_empty() => undecided,
             decided => return Ok(decided.is_some()),
         };
-        let is_counted = self.client.replication(&self.request.collection).is_none()
-            || self.client.counts_by_replica_majority();
+        let name = &self.request.collection;
+        let is_counted =
+            self.client.replication(name).is_none() || self.client.counts_by_replica_majority(name);
         let Some(roster) = TenantRoster::load_from_job(&self.folder)? else {
             return Ok(false);
         };

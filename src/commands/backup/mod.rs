@@ -35,6 +35,7 @@ mod source_fingerprint;
 mod stream;
 mod tenants;
 mod unfinished_job;
+mod unmeasured;
 mod unrestorable_parts;
 mod verb;
 mod verify_by_hashes;
@@ -71,6 +72,7 @@ pub(super) use later_restores::LaterRestores;
 pub(super) use next_backup::{FollowUpBackup, OldBackup, TurnEnd, is_recent_enough_to_reuse};
 pub(super) use only_copy::unfinished_archive_path;
 use point_start::PointStart;
+pub(super) use unmeasured::counts_as_complete_backup;
 
 /// A note with the address that the server had at the start of the job. The server may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");

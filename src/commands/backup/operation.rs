@@ -20,6 +20,7 @@ use super::{
     blocked_writes, destination, differential, header, job_settings, map_destination_error,
     recorded_archive_name, source_fingerprint, unfinished_job, unrestorable_parts,
 };
+use crate::commands::backup::unmeasured::counts_as_complete_backup;
 use crate::commands::compare::verify::stage;
 use crate::commands::driver::{NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
@@ -38,7 +39,7 @@ use crate::commands::session::shares::{PartOfPartitionedJob, SHARE};
 use crate::commands::session::{ClaimedJob, Outcome, Session, has_published_archive};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::job::{Bounds, Identity, Summary, Verdict};
+use crate::job::{Bounds, Identity, Summary};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::model::matches_glob;
 use crate::storage::Storage;
@@ -211,7 +212,7 @@ impl BackupOperation<'_> {
 
     /// Removes the records that a finished job no longer needs, from its folder and from the destination. A failure
     /// does not fail the backup: it costs only space, or causes a false alarm whose message says how to clear it.
-    fn remove_obsolete_records(&self, folder: &JobFolder, summary: &Summary, had_marks: bool) {
+    fn remove_obsolete_records(&self, folder: &JobFolder, is_complete: bool, had_marks: bool) {
         let _ = TenantRoster::clear_stored_record(folder);
         let _ = SEALED_STATE.in_folder(folder).clear();
         if had_marks
@@ -222,7 +223,7 @@ impl BackupOperation<'_> {
             self.session
                 .warn(&format!("the marks of old restores are kept: {error}"));
         }
-        if summary.verdict == Verdict::Complete
+        if is_complete
             && self.request.inactive == Inactive::Activate
             && let Some(dropped) = self.dropped_backup_file_handle()
             && let Err(error) = dropped.clear(&*self.storage)
@@ -598,8 +599,14 @@ impl Operation for BackupOperation<'_> {
         };
         ended?;
 
-        self.remove_obsolete_records(&folder, &summary, had_marks);
+        let is_complete = counts_as_complete_backup(&folder.state()?);
+        self.remove_obsolete_records(&folder, is_complete, had_marks);
         let archive = storage.path(&recorded_archive_name(&folder)?);
+        if let Some(new) = self.new_archives
+            && is_complete
+        {
+            new.note_complete(&archive);
+        }
         let restore = self.restore_since_start(&folder, seen_marks.as_deref())?;
         let sequel = self.decide_sequel(&before, &archive, restore, is_followed);
         let outcome = Outcome {

@@ -3,6 +3,7 @@
 
 use crate::archive::ReplicaReadGuarantee;
 use crate::commands::backup::job::Backup;
+use crate::commands::backup::unmeasured::ONLY_UNMEASURED;
 use crate::commands::listing::reconcile;
 use crate::commands::live::assurance::{AssuranceRecord, list_until_replicas_agree};
 use crate::commands::live::handle::Fields;
@@ -20,7 +21,6 @@ impl Backup<'_> {
     /// The handle to the job's record of how certain it is that the read saw the objects of all replicas.
     pub(super) fn assurance_record_handle(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
-            session: self.session,
             client: &self.client,
             name: &self.request.collection,
             folder: &self.folder,
@@ -73,6 +73,19 @@ impl Backup<'_> {
         Ok(listed == read)
     }
 
+    /// True if the client knows how many objects were read in each tenant, of the `read` in all active ones. Otherwise,
+    /// as after a resume, a measurement would take every tenant, which costs more than another listing.
+    pub(super) fn knows_tenants_to_measure(&self, read: u64) -> bool {
+        let listed = self
+            .client
+            .replica_evidence(&self.request.collection)
+            .listed;
+        let active = listed
+            .iter()
+            .filter(|(tenant, _)| self.seen.presence.is_active(tenant));
+        self.seen.tenants.is_empty() || active.map(|(_, count)| count).sum::<u64>() == read
+    }
+
     /// Forgets what the client has seen of stale replicas, and records whether this attempt compares replicas. Call it
     /// before the attempt reads its first page. `is_first` is true if nothing that earlier attempts have read counts.
     pub(super) fn reset_stale_replica_tracking(&self, is_first: bool) -> Result<()> {
@@ -112,7 +125,7 @@ impl Backup<'_> {
             return Ok(());
         }
         if CHECKED.of(&self.folder.state()?)? != Some(true) {
-            return record.record_and_warn_if_unproven(Some(ReplicaReadGuarantee::OneReplica));
+            return record.record(Some(ReplicaReadGuarantee::OneReplica));
         }
         let has_listed_all = Box::pin(self.attempt_listed_all_ids(counted, read)).await?;
         let evidence = client.replica_evidence(name);
@@ -123,26 +136,37 @@ impl Backup<'_> {
             || self.resumed == 0 && evidence.newest < self.server_millis_at_start()?;
         let is_counted = counted == Some(read)
             && is_old
-            && client.counts_by_replica_majority()
+            && client.counts_by_replica_majority(name)
             && evidence.lacking.is_none();
         if !evidence.is_unchecked && (has_all_ids || is_counted) {
-            return record.record_and_warn_if_unproven(Some(ReplicaReadGuarantee::Proven));
+            return record.record(Some(ReplicaReadGuarantee::Proven));
         }
         if self.request.block_writes.is_none() {
             return Ok(());
         }
         self.repeat_if_objects_lost(counted.map_or(1, |counted| counted.abs_diff(read).max(1)))?;
-        record.record_and_warn_if_unproven(Some(ReplicaReadGuarantee::Unproven))
+        record.record(Some(ReplicaReadGuarantee::Unproven))
     }
 
     /// Returns a sentence that says that the archive is not proven to have the objects of all replicas. Returns `None`
     /// if that is proven, or if this backup needs no such proof to be complete.
     pub(super) fn describe_unproven_read(&self) -> Result<Option<String>> {
         let record = self.assurance_record_handle();
-        let is_needed = self.request.block_writes.is_some()
-            || record.verdict_on_read_completeness()? != Verdict::Complete;
+        let is_needed = self.request.block_writes.is_some() || record.lacks_demanded_proof()?;
         let why = "it is not proven that the archive has the objects of all replicas";
-        let is_unproven = record.unproven_read_message()?.is_some();
+        let is_unproven = !record.unproven_read_notes()?.is_empty();
         Ok((is_unproven && is_needed).then(|| why.to_owned()))
+    }
+
+    /// The job's verdict, given the verdict `on_archive` and the assurance of the read.
+    pub(super) fn verdict_with_read_assurance(&self, on_archive: Verdict) -> Result<Verdict> {
+        let on_read = self
+            .assurance_record_handle()
+            .verdict_on_read_completeness()?;
+        if on_archive == Verdict::Complete && on_read != Verdict::Complete {
+            self.folder
+                .update_state(|state| ONLY_UNMEASURED.set(state))?;
+        }
+        Ok(on_archive.max(on_read))
     }
 }

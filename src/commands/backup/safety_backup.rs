@@ -58,7 +58,15 @@ impl SafetyBackup {
         };
         wanted.verify = true;
 
-        check_completeness_provable(session, client, &wanted.collection, "--backup-to").await?;
+        let blocks_writes = wanted.block_writes.is_some();
+        check_completeness_provable(
+            session,
+            client,
+            &wanted.collection,
+            "--backup-to",
+            blocks_writes,
+        )
+        .await?;
         let storage = wanted.open_destination_storage(session).map_err(unsaved)?;
 
         let own = NewArchives::default();

@@ -176,7 +176,7 @@ impl Verb for Backup<'_> {
                 printed::jobs_cancel(&job)
             ));
         }
-        notes.extend(self.assurance_record_handle().unproven_read_message()?);
+        notes.extend(self.assurance_record_handle().unproven_read_notes()?);
 
         let mut verdict = match (compared.census.lost, is_whole) {
             (0, true) => Verdict::Complete,
@@ -200,7 +200,7 @@ impl Verb for Backup<'_> {
             self.session.reporter.notice(Notice::SchemaOnly);
         }
         Ok(Summary {
-            verdict,
+            verdict: self.verdict_with_read_assurance(verdict)?,
             tally: job.tally,
             notes,
         })

@@ -24,7 +24,7 @@ use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::model::Tenant;
+use crate::model::{Filter, Tenant};
 use crate::pipe::Sink;
 use crate::weaviate::{
     Client, Collection, CollectionEraser, CollectionSource, TenantState, TenantStatus,
@@ -108,6 +108,13 @@ pub(in crate::commands) async fn plan_clear(
     request: &ClearOptions,
     earlier: Option<&Earlier>,
 ) -> Result<ClearPlan> {
+    // An unfinished job can only continue with the filter that it has.
+    if let Some(filter) = &request.subset.filter
+        && !earlier.is_some_and(Earlier::will_be_resumed)
+    {
+        Filter::refuse_control_escapes(filter).map_err(|error| error.within("--where"))?;
+    }
+
     let client = client.clone();
     let found = match saved_schema_of_deleted_collection(session, request, &client, earlier).await?
     {
@@ -507,8 +514,16 @@ fn check_inactive_and_offloaded_tenants(
     } else {
         "--with-inactive to clear them without counting, "
     };
+    let are_too_many = method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW;
+    let in_groups = format!(
+        "with --tenant; docs/reference/clearing.md#many-inactive-tenants has a command that clears all, {TENANTS_PER_WINDOW} at a time"
+    );
     let advice = if request.block_writes {
         "activate the inactive tenants on the server first, because --block-writes needs all of them active".to_owned()
+    } else if are_too_many {
+        format!(
+            "pass --skip-inactive to keep them, or --activate-tenants for at most {TENANTS_PER_WINDOW} that you select {in_groups}"
+        )
     } else {
         format!(
             "pass --activate-tenants to count them first, --skip-inactive to keep them, {uncounted}or select others with --tenant"
@@ -531,15 +546,13 @@ fn check_inactive_and_offloaded_tenants(
                 "pass --activate-tenants or --skip-inactive",
             ));
         }
-        (Some(_), ClearInactive::Activate)
-            if method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW =>
-        {
+        (Some(_), ClearInactive::Activate) if are_too_many => {
             return Err(usage_error(
                 &format!(
                     "{} inactive tenants are too many to delete by id; at most {TENANTS_PER_WINDOW} are activated at the same time",
                     grouped(count)
                 ),
-                "select fewer with --tenant",
+                &format!("select fewer {in_groups}"),
             ));
         }
         (Some(_), ClearInactive::Skip)

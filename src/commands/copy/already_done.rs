@@ -7,6 +7,7 @@ use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::recorded_skipped_vectors;
+use crate::commands::copy::report::KEPT_FOREIGN_OBJECTS;
 use crate::commands::live::identity::{
     check_server_address_unchanged, state_with_source_as_target,
 };
@@ -62,7 +63,8 @@ pub(super) async fn earlier_outcome_if_still_equal(
         }
 
         let found = compare_active_tenants(session, planned, state).await?;
-        differing += found.differing;
+        let kept = KEPT_FOREIGN_OBJECTS.of_member(member).of(state)?;
+        differing += found.differing.saturating_sub(kept.unwrap_or(0));
         unread.push(found.unread_tenants);
         if differing > state.tally.rejected {
             let what = format!("they differ in {}", counted(differing, "object"));

@@ -10,15 +10,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::CopyOptions;
+use crate::commands::copy::own_objects::OwnObjects;
 use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, VersionReader, Versions, key_before_tenant};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::source::InspectedSource;
-use crate::commands::receiver::{ContentHasher, Contents};
+use crate::commands::receiver::{ContentHasher, Contents, HashedContent};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::format::{ObjectConversion, Shape};
+use crate::format::{ObjectConversion, ProtectedParts, Shape};
 use crate::job::{Bounds, ConflictPolicy};
 use crate::journal::KeyWalk;
 use crate::model::{Definition, Key, Renames, Tenant, Times};
@@ -241,6 +242,10 @@ pub(super) struct Comparison {
     pub references: BTreeSet<String>,
     /// Vectors that the target computes where the source has none.
     pub computed: BTreeSet<String>,
+    /// The parts that an existing object of a merge keeps wherever the source says nothing about them.
+    pub protected: Arc<ProtectedParts>,
+    /// The objects that the job has written, in which no part is protected; `None` before the job.
+    pub own: Option<OwnObjects>,
     /// For each object, the update time in the source of the version that was copied. An object with another time is
     /// compared by its contents. With `None`, the objects that were updated since the start of the copy are compared.
     pub copied: Option<Arc<Versions>>,
@@ -281,6 +286,7 @@ impl Comparison {
             BTreeSet::new()
         };
         let selection = request.subset.to_checked_selection(definition)?;
+        let protected = request.protected_parts(definition, made, &BTreeSet::new())?;
         let shape = object_shape_in_target(made, &renames)?;
         let target = CollectionHandle::new(session, target, &request.name, made);
         // Each object counts against `--rate` only once, when it is read from the source.
@@ -300,6 +306,8 @@ impl Comparison {
             hidden,
             references,
             computed: vectors_target_may_compute(request, made)?,
+            protected,
+            own: None,
             copied: None,
             kept: None,
             keeps_every_version: request.on_conflict == ConflictPolicy::Skip,
@@ -465,9 +473,19 @@ impl Comparison {
         }
         let (ours, theirs) = tokio::join!(
             self.read_content_hashes(&self.source, keys),
-            self.read_content_hashes(&self.target, keys)
+            self.target.read_objects(keys)
         );
-        Ok((ours?, theirs?))
+        let ours = ours?;
+        let hasher = self.content_hasher(&self.target);
+        let mut theirs = hasher.hash_existing_objects(&*theirs?.objects, |key| ours.get(key))?;
+
+        if let Some(own) = &self.own {
+            let keeping = theirs.iter().filter(|(_, it)| it.erased_parts().is_some());
+            for key in own.among(&Vec::from_iter(keeping.map(|(key, _)| key.clone())))? {
+                theirs.entry(key).and_modify(HashedContent::drop_protection);
+            }
+        }
+        Ok((ours, theirs))
     }
 
     async fn read_content_hashes(&self, end: &End, keys: &[Key]) -> Result<Contents> {
@@ -478,6 +496,7 @@ impl Comparison {
     pub fn content_hasher(&self, end: &End) -> ContentHasher {
         ContentHasher {
             computed: self.computed.clone(),
+            protected: self.protected.clone(),
             ..ContentHasher::ignoring_properties(end.shape.clone(), self.hidden.clone())
         }
     }

@@ -261,7 +261,8 @@ impl CollectionCopy<'_> {
             versions.clear()?;
         }
         let kept = self.target.open_kept_objects_file()?.map(Arc::new);
-        let is_in_use = !self.job_created_target(facts)?;
+        let is_in_use = !self.job_created_target(facts)?
+            || self.target.has_foreign_objects()? && !self.is_live_migration()?;
         let rereads_from = if self.verifies_before_block()? && facts.cut_over_result().is_none() {
             i64::MIN
         } else if facts.saw_source_change {
@@ -325,7 +326,7 @@ impl CollectionCopy<'_> {
         let progress = StageProgress::unrecorded();
         let mut check =
             StaleReplicaCheck::new(self.session, &policy, &self.source, name, tenants.to_vec());
-        if !self.source.counts_by_replica_majority() {
+        if !self.source.counts_by_replica_majority(name) {
             check.await_replica_repair_round().await?;
         }
 
@@ -344,8 +345,7 @@ impl CollectionCopy<'_> {
                 || facts.cut_over_result().is_some()
                 || !self.may_copy_missing_objects().await?
             {
-                self.source_assurance_recorder()
-                    .record_and_warn_if_unproven(assurance)?;
+                self.source_assurance_recorder().record(assurance)?;
                 return Ok(Changes {
                     copied_late: late.unwrap_or(0),
                     ..changes
@@ -434,6 +434,11 @@ impl CollectionCopy<'_> {
             conversion: self.conversion.clone(),
             rejected: excused,
             merged: !self.job_created_target(facts)?,
+            protected: self.request.protected_parts(
+                &self.source_definition,
+                &facts.result_of_create_stage()?.definition,
+                &self.selection.left_out,
+            )?,
             is_kept: &|key, times, in_source| kept.contains(key, times, in_source),
             began: self.began,
             progress: self.open_stage_progress("verify", facts).await?,

@@ -10,6 +10,7 @@ use crate::commands::copy::first_sync_writes::SentObjects;
 use crate::commands::copy::job_settings::{
     has_user_schema_changes, recorded_write_block_settings, switches_aliases,
 };
+use crate::commands::copy::own_objects::OwnObjects;
 use crate::commands::copy::source::{OnRead, PassSource, SourceDeletionDetector, VersionRecorder};
 use crate::commands::copy::tenant_watch::TenantWatch;
 use crate::commands::listing::reconcile;
@@ -22,7 +23,7 @@ use crate::commands::live::tenants::activation::{
 };
 use crate::commands::live::{lookup, obligations};
 use crate::commands::receiver::{
-    COPY_SWITCH_ALIAS, ConflictSink, ContentHasher, MissingProperties, PreparedCollection,
+    COPY_SWITCH_ALIAS, ContentHasher, FirstPassSink, MissingProperties, PreparedCollection,
     SinkFactory, Target, TargetFacts, TimeToLiveRule, empty_blob_hashes_warning,
     inherit_vectorizer_settings,
 };
@@ -328,14 +329,12 @@ impl CollectionCopy<'_> {
             requirements: Requirements::of_live_source(made, !self.request.revectorize)?,
             hasher: ContentHasher {
                 hidden_vectors: left_out.clone(),
-                protected: self
-                    .target
-                    .rules
-                    .vectors_kept_by_selection(left_out, made)?,
+                protected: self.request.protected_parts(source, made, left_out)?,
                 ..ContentHasher::ignoring_properties(shape, BTreeSet::new())
             },
             is_stored_as_read: !has_user_schema_changes(&self.target.folder.state()?),
             has_repeated_ids: false,
+            is_edited: false,
             updated_until: None,
         })
     }
@@ -350,7 +349,7 @@ impl CollectionCopy<'_> {
         &self,
         job: &Job,
         facts: &MemberFacts,
-    ) -> Result<(PassSource, ConflictSink)> {
+    ) -> Result<(PassSource, FirstPassSink)> {
         let target = &self.target;
         target.confirm_same_grpc_server().await?;
         self.note_tenants_read_by_pass(job);
@@ -451,6 +450,7 @@ impl CollectionCopy<'_> {
         .with_tenant_sizes_of(&self.seen);
         Ok(Comparison {
             source: comparison.source.with_object_count(self.seen.count),
+            own: Some(OwnObjects::recorded_in(self.target.planned_writes_path()?)),
             began: self.began,
             ..comparison
         })

@@ -468,7 +468,7 @@ impl CollectionPlan {
 }
 
 /// Derives the schema of the target from that of the source, with the new name and the user's changes.
-fn derive_wanted_schema(
+pub(super) fn derive_wanted_schema(
     request: &CopyOptions,
     source: &Definition,
     renames: &Renames,

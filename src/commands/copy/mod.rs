@@ -16,6 +16,7 @@ mod job_settings;
 mod migration;
 mod never_copied;
 mod opening;
+mod own_objects;
 mod plan;
 mod replicas;
 mod report;
@@ -32,6 +33,8 @@ mod unfinished_job;
 mod unloaded;
 mod verb;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::access::{Transfer, WithAccess};
@@ -51,9 +54,10 @@ use super::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::join_names_for_display;
 use crate::error::{Error, Kind, Result};
+use crate::format::ProtectedParts;
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, Reached, State};
-use crate::model::{CollectionName, matches_glob};
+use crate::model::{CollectionName, Definition, matches_glob};
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::apply_recorded_options;
@@ -102,6 +106,22 @@ impl CopyOptions {
             is_selection: self.subset.selects_objects(),
             is_narrowed: !self.subset.properties.is_empty(),
         }
+    }
+
+    /// The parts of existing objects that this copy erases only if its source says that they are empty. `source` and
+    /// `target` are the schemas of both ends, and `absent_vectors` are those that the job leaves out of all objects.
+    fn protected_parts(
+        &self,
+        source: &Definition,
+        target: &Definition,
+        absent_vectors: &BTreeSet<String>,
+    ) -> Result<Arc<ProtectedParts>> {
+        let rules = self.rules_for_writing_target();
+        if self.sync.is_some() || !rules.may_overwrite_existing() {
+            return Ok(Arc::default());
+        }
+        let source = self.reshape.schema_with_renames_applied(source)?;
+        rules.protected_parts(target, Some(&source), self.skip_vectors, absent_vectors)
     }
 }
 
@@ -333,14 +353,8 @@ impl Operation for CopyOperation<'_> {
         for (member, planned) in (0..).zip(&mut group) {
             let recorded =
                 continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
-            let mut lacking = planned.choose_omitted_vectors(recorded.transpose()?)?;
-            if continued.is_none() {
-                lacking.extend(
-                    Box::pin(planned.find_vectors_absent_from_objects(self.session)).await?,
-                );
-            }
+            let lacking = planned.choose_omitted_vectors(recorded.transpose()?)?;
             planned
-                .target
                 .add_overwrite_cautions(self.session, lacking)
                 .await?;
             if continued.is_none() {

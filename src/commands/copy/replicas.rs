@@ -22,7 +22,6 @@ impl CollectionCopy<'_> {
     /// Returns the handle that stores and reads how certain it is that the read of the source saw every object.
     pub(super) fn source_assurance_recorder(&self) -> AssuranceRecord<'_> {
         AssuranceRecord {
-            session: self.session,
             client: &self.source,
             name: &self.request.collection,
             folder: &self.target.folder,

@@ -20,10 +20,14 @@ use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
-use crate::journal::Obligation;
+use crate::journal::{Note, Obligation};
 use crate::model::Tenant;
 use crate::pipe::Reject;
 use crate::printed;
+
+/// The note for each new collection with the number of objects that differ from the source because the copy has kept
+/// what applications had written.
+pub(super) const KEPT_FOREIGN_OBJECTS: Note<u64> = Note::named("kept foreign objects");
 
 /// The outcome of a finished copy for one collection.
 pub(super) struct CollectionOutcome {
@@ -35,6 +39,17 @@ pub(super) struct CollectionOutcome {
 }
 
 impl CollectionCopy<'_> {
+    /// Records how many foreign objects the job has kept. A repeated command needs that after the journal is deleted.
+    fn record_kept_foreign_objects(&self, job: &Job) -> Result<()> {
+        if self.target.has_foreign_objects()? {
+            let kept = MergeOutcomeCounts::from_receipts(job, self.number).kept;
+            let note = KEPT_FOREIGN_OBJECTS.of_member(self.number);
+            let folder = &self.target.folder;
+            folder.update_state(|state| note.set(state, &kept))?;
+        }
+        Ok(())
+    }
+
     pub(super) fn collection_outcome(
         &self,
         job: &Job,
@@ -48,6 +63,7 @@ impl CollectionCopy<'_> {
         if rejects.iter().any(|it| it.reason == ALTERED) {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
+        self.record_kept_foreign_objects(job)?;
         let tally = summary.tally;
         let digests = facts.shared.source_and_target_digests();
         let left_blocked = left_blocked::total_blocked_time(&self.target.folder)?;
@@ -160,7 +176,7 @@ impl CollectionCopy<'_> {
     fn replica_and_index_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?);
-        notes.extend(self.source_assurance_recorder().unproven_read_message()?);
+        notes.extend(self.source_assurance_recorder().unproven_read_notes()?);
         Ok(verdict.max(
             self.source_assurance_recorder()
                 .verdict_on_read_completeness()?,
@@ -218,7 +234,7 @@ impl CollectionCopy<'_> {
 
         notes.extend(self.target.respelling_advice(facts)?);
         let verified = facts.shared.verification.as_ref().map(|it| it.verdict);
-        if verified == Some(Verdict::Different) && self.target.rules.may_keep_existing() {
+        if verified == Some(Verdict::Different) && self.target.may_keep_objects()? {
             notes.push(format!("if the source is right, copy {REWRITE_BY_IDS}"));
         }
         if facts.is_alias_switched() == Some(true) {

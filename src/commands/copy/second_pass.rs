@@ -1,4 +1,4 @@
-//! The references pass of a copy, and the list of existing objects that the objects pass of a merge leaves to it.
+//! The references pass of a copy, and the list of existing objects that the objects pass has not written.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::commands::copy::source::{OnRead, PassSource};
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::Fields;
 use crate::commands::receiver::{
-    ConflictSink, FirstPassOutcome, SecondPassMember, Supplier, TargetFacts,
+    FirstPassOutcome, FirstPassSink, SecondPassMember, Supplier, TargetFacts,
 };
 use crate::error::Result;
 use crate::job::Job;
@@ -29,10 +29,10 @@ impl<'a> CollectionCopy<'a> {
         job: &Job,
         facts: &MemberFacts,
         versions: Arc<Versions>,
-    ) -> Result<ConflictSink> {
+    ) -> Result<FirstPassSink> {
         let target = &self.target;
         let path = self.unwritten_keys_file_path()?;
-        let is_recorded = self.request.merge
+        let is_recorded = (self.request.merge || target.looks_for_foreign_objects()?)
             && self.has_references()
             && (path.exists() || !target.may_have_received_batches(job));
         let sinks = self.build_sink_factory(
@@ -82,7 +82,7 @@ impl<'a> CollectionCopy<'a> {
             Some(left) if rules.may_overwrite_existing() => {
                 OnRead::RecordLeft(self.version_recorder()?, left.clone())
             }
-            None if rules.may_keep_existing() => {
+            None if self.target.may_keep_objects()? => {
                 let existing = Box::new(sinks.existing_objects_reader(rules.with_vectors)?);
                 OnRead::HideKept(existing, self.target.inactive.clone())
             }

@@ -1,119 +1,46 @@
 //! What a job with `--checkpoint` does besides its work, so that a process on another machine can safely resume it.
 //!
 //! The job fetches its earlier attempts from the checkpoint, takes over from the process that had it before, and writes
-//! to a server only while it still owns the job. With `--index-key`, the checkpoint is encrypted. How the logs are
+//! to a server only while it still owns the job. `checkpoint_keys` decides how it is encrypted. How the logs are
 //! stored and leased is left to `journal::checkpoint`.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use crate::archive::encryption::{encrypt_for, keyring};
+use super::Driver;
+use super::checkpoint_keys::hide_job_of_encrypted_archives;
 use crate::commands::compare::verify::stage;
 use crate::commands::live::lookup;
 use crate::commands::recorded::{RecordedJob, unfinished};
-use crate::commands::request::{Request, Work};
+use crate::commands::request::Work;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::commands::session::shares::{PLANNED, SHARES};
 use crate::error::{Error, Kind, Result};
-use crate::journal::checkpoint::{Cipher, KeyName, Keys, LogOwnership, is_single_log_error};
+use crate::journal::checkpoint::{LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
 use crate::printed;
 
-/// Encrypts and decrypts the files of a checkpoint with age, using the key that `--index-key` names.
-struct IndexKeyCipher;
-
-impl Cipher for IndexKeyCipher {
-    fn encrypt(&self, key: &KeyName, plain: &[u8]) -> Result<Vec<u8>> {
-        encrypt_for(std::slice::from_ref(&key.public), plain)
-    }
-
-    fn decrypt(&self, KeyName { public, file }: &KeyName, stored: &[u8]) -> Result<Vec<u8>> {
-        let key = keyring::find_by_public_key(public).or_else(|| {
-            let file = Some(Path::new(file)).filter(|it| it.is_file())?;
-            keyring::add_index_key(file).ok()?;
-            keyring::find_by_public_key(public)
-        });
-        let key = key.ok_or_else(|| {
-            Error::new(
-                Kind::Unauthorised,
-                format!("it is encrypted, and its key is not in `{file}`"),
-            )
-            .with_hint(format!(
-                "pass --index-key FILE, with the private key of {public}"
-            ))
-        })?;
-        let mut plain = Vec::new();
-        let decrypted = key.decrypt(stored, &mut plain);
-        decrypted.map_err(|error| error.with_kind(Kind::JournalDamaged))?;
-        Ok(plain)
-    }
-}
-
-/// Lets the checkpoint decrypt encrypted jobs, and makes it encrypt all that it writes with the `--index-key` in
-/// `file`, if there is one. `starts_jobs` is true for a process that starts jobs, which can do without the finished
-/// jobs of a key that was replaced.
-pub(crate) fn set_checkpoint_encryption_key(
-    checkpoint: &Checkpoint,
-    file: Option<&Path>,
-    starts_jobs: bool,
-) -> Result<()> {
-    let name = |file: &Path| -> Result<KeyName> {
-        let public = keyring::add_index_key(file)?;
-        // Links are not followed: the target of a mounted secret has another path in each pod.
-        let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-        Ok(KeyName {
-            public,
-            file: file.display().to_string(),
-        })
-    };
-    checkpoint.set_encryption_keys(Keys {
-        cipher: &IndexKeyCipher,
-        own: file.map(name).transpose()?,
-        starts_jobs,
-    });
-    Ok(())
-}
-
-/// Gives the checkpoint the protection that the request asks for its archives, as far as possible. The checkpoint
-/// becomes append-only if it lies at an append-only destination, and the user is warned if the archives are encrypted
-/// but the checkpoint is not.
-pub(crate) fn protect_checkpoint_like_archives(session: &Session, request: &Request) -> Result<()> {
-    let Some(checkpoint) = session.state.checkpoint() else {
+/// Gives the checkpoint the protection that the request asks for its archives. The checkpoint becomes append-only if it
+/// lies at an append-only destination, and shows nothing that encrypted archives hide.
+pub(in crate::commands) fn protect_checkpoint_like_archives(driver: &Driver<'_>) -> Result<()> {
+    let Some(checkpoint) = driver.session.state.checkpoint() else {
         return Ok(());
     };
-    let (is_encrypted, append_only) = match &request.work {
-        Work::Backup(all) => (
-            all.iter().any(|it| it.encrypt_to.is_some()),
-            all.iter()
-                .find(|it| it.is_append_only)
-                .map(|it| &it.destination),
-        ),
-        Work::Clear(all) => (
-            all.iter().any(|it| it.encrypt_to.is_some()),
-            all.iter()
-                .find(|it| it.is_append_only)
-                .and_then(|it| it.backup_to.as_ref()),
-        ),
-        Work::Restore(all) => (
-            all.iter()
-                .flat_map(|it| &it.opened)
-                .any(|it| it.is_encrypted()),
-            None,
-        ),
-        _ => (false, None),
+    let append_only = match &driver.request.work {
+        Work::Backup(all) => all
+            .iter()
+            .find(|it| it.is_append_only)
+            .map(|it| &it.destination),
+        Work::Clear(all) => all
+            .iter()
+            .find(|it| it.is_append_only)
+            .and_then(|it| it.backup_to.as_ref()),
+        _ => None,
     };
     if let Some(destination) = append_only {
         checkpoint.set_append_only_if_within(lookup::absolute_path(destination)?.as_ref());
     }
-    if is_encrypted && !checkpoint.has_encryption_key() {
-        session.warn(&format!(
-            "the checkpoint `{}` is not encrypted, and shows schemas, tenants and ids; \
-             pass --index-key FILE to encrypt it",
-            checkpoint.path_or_url().display()
-        ));
-    }
-    Ok(())
+    hide_job_of_encrypted_archives(driver, checkpoint)
 }
 
 /// Downloads the jobs of the named checkpoint logs into the scratch state directory. Returns the errors of the logs

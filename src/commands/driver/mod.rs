@@ -8,7 +8,9 @@
 //! them. `checkpoint` and `partitioned` add what jobs with `--checkpoint` and `--partition` need.
 
 pub(super) mod checkpoint;
+pub(super) mod checkpoint_keys;
 mod inheritance;
+pub(super) mod log_names;
 mod new_job;
 mod operation;
 pub(super) mod partitioned;

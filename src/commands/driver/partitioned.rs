@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::archive::Workspace;
 use crate::commands::driver::checkpoint::take_over_log;
+use crate::commands::driver::log_names::{PARTITIONED_FOLDER, whole_job_log_name};
 use crate::commands::live::identity::IdentityMarks;
 use crate::commands::live::{indexes, obligations};
 use crate::commands::recorded::notes::{RESUME_COUNT, RUN_ID};
@@ -29,15 +30,6 @@ use crate::journal::checkpoint::{JobSnapshot, ShareRecord};
 use crate::journal::{Checkpoint, JobFolder, State, StateDir};
 use crate::model::CollectionName;
 use crate::weaviate::Role;
-
-/// The folder of a checkpoint that holds the logs of all partitioned jobs.
-const PARTITIONED_FOLDER: &str = "partitioned";
-
-/// The name of the checkpoint log that holds the whole partitioned job with this `--run-id`, as opposed to the logs of
-/// its shares.
-pub(crate) fn whole_job_log_name(run_id: &str) -> String {
-    format!("{PARTITIONED_FOLDER}/{run_id}/whole")
-}
 
 /// The names of the logs of all partitioned jobs at the checkpoint, without the logs of their shares.
 pub(crate) fn list_partitioned_job_logs(checkpoint: &Checkpoint) -> Result<Vec<String>> {

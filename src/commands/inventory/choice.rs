@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Absence, Choice, CollectionChoice, RunMember};
+use crate::catalog::{self, Absence, Choice, CollectionChoice, Condition, RunMember};
 use crate::commands::inventory::archived::Status;
 use crate::commands::inventory::chooser::{
     ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint,
@@ -17,6 +17,7 @@ use crate::commands::inventory::listing::no_archives_error;
 use crate::commands::inventory::loss::outdated_archives;
 use crate::commands::inventory::replacement::Replacement;
 use crate::commands::inventory::source_history::GroupHistory;
+use crate::commands::inventory::stand_ins::StandIns;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::inventory::{describe_run_briefly, format_to_minute, record};
 use crate::commands::session::Session;
@@ -50,7 +51,7 @@ pub(crate) fn choose_archives(
         WantedState::Latest | WantedState::Run(_) => None,
     };
 
-    let mut stock = DestinationContents::read(session, from)?;
+    let mut stock = DestinationContents::read_for_choice(session, from)?;
     stock.listing.warn_of_unusable_archives(session);
     for (name, error) in &stock.listing.unreadable {
         if error.kind() == Kind::Difference && !session.is_dry_run {
@@ -87,6 +88,7 @@ pub(crate) fn choose_archives(
         selector,
         replacements: Replacement::read_all_at_destination(session, &stock, &wanted.replacements)?,
         flags_for_left_out: &wanted.flags_for_left_out,
+        is_for_drill: wanted.is_for_drill,
     };
     chooser.warn_of_unmatched_excludes();
     chooser.warn_of_narrowly_excluded_backup();
@@ -98,7 +100,7 @@ pub(crate) fn choose_archives(
             .choose_run_to_restore(point)
             .and_then(|run| match run {
                 Some(run) => chooser.choose_archives_of_run(run, &mut chosen),
-                None => chooser.choose_latest_archives(),
+                None => chooser.choose_latest_archives(&mut chosen),
             }),
     };
     let paths = paths.map_err(|it| stock.listing.hint_at_unlisted(&*stock.storage, it))?;
@@ -123,14 +125,8 @@ pub(crate) fn choose_archives(
     let is_everything = matches!(wanted.point, WantedState::Everything(_));
     chooser.report_on_chosen_archives(&mut chosen, is_everything);
 
-    if !matches!(
-        wanted.point,
-        WantedState::Latest | WantedState::Everything(None)
-    ) {
-        chosen.superseded.clear();
-    }
     if matches!(&wanted.point, WantedState::Run(id) if id != "latest") {
-        chosen.older_copies.clear();
+        chosen.stand_ins = StandIns::default();
     }
     if is_everything {
         stock.listing.mention_unlisted(session, &*stock.storage);
@@ -195,13 +191,15 @@ impl Chooser<'_> {
 
     /// Returns the path of the last complete archive of each selected collection, even of a collection that was deleted
     /// since.
-    fn choose_latest_archives(&self) -> Result<Paths> {
+    fn choose_latest_archives(&self, result: &mut ChosenArchives) -> Result<Paths> {
         let mut names = BTreeSet::new();
         let mut unsaved = Vec::new();
         for choice in &self.choices {
             for (name, chosen) in choice.selected_collections(&self.selector) {
                 if chosen.archives.is_empty() {
                     unsaved.push(chosen);
+                } else if self.is_deleted_and_lost(name, chosen) {
+                    continue;
                 } else if !(self.selector.all && choice.has_name_moved(chosen)) {
                     if self.replacement_archive_path([name].into_iter()).is_none() {
                         self.stock
@@ -260,8 +258,47 @@ impl Chooser<'_> {
                     describe_run_briefly(run)
                 ));
             }
+            let error = self.only_archive_missing_error(chosen);
+            result
+                .held
+                .extend(error.map(|it| (chosen.collection.to_owned(), it)));
         }
         Ok(paths)
+    }
+
+    /// True if a drill has the collection `name` only because it takes all collections, or by a pattern.
+    pub(super) fn is_drilled_unnamed(&self, name: &str) -> bool {
+        let is_typed = |word: &String| !word.contains(['*', '?']) && is_meant(word, name);
+        self.is_for_drill && !self.selector.names.iter().any(is_typed)
+    }
+
+    /// True if a drill leaves the collection `name` out, because it was deleted and damage has left it no usable archive.
+    fn is_deleted_and_lost(&self, name: &str, chosen: &CollectionChoice<'_>) -> bool {
+        let is_damaged = |at: &usize| {
+            let condition = self.holdings.archives[*at].condition;
+            matches!(condition, Condition::Damaged | Condition::Unreadable)
+        };
+        self.is_drilled_unnamed(name)
+            && matches!(chosen.absence, Some(Absence::Deleted { .. }))
+            && chosen.newest.is_none()
+            && chosen.archives.iter().any(is_damaged)
+    }
+
+    /// The error for a collection without archives, if the last run has saved it and only the report is left.
+    fn only_archive_missing_error(&self, chosen: &CollectionChoice<'_>) -> Option<Error> {
+        let name = chosen.collection;
+        let run = &self.holdings.runs[chosen.expected_by?];
+        let file = &run.find_collection(name)?.archive.as_ref()?.file;
+        let names = &self.stock.listing.names;
+        let is_lost = self.stock.listing.has_report(file)
+            && !names.contains_key(file)
+            && !names.contains_key(&catalog::deletion_mark_name(file));
+        is_lost.then(|| {
+            let message = format!("`{file}`, the only archive of `{name}`, is missing");
+            Error::new(Kind::Difference, message).with_hint(format!(
+                "bring its files back, back `{name}` up again, or pass --exclude {name}"
+            ))
+        })
     }
 
     fn latest_archive_index(&self, name: &str) -> Result<usize> {

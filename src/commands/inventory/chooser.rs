@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use crate::catalog::{Choice, Holdings};
 use crate::commands::inventory::Scope;
 use crate::commands::inventory::loss::Shrinkage;
-use crate::commands::inventory::newer_archives::OlderCopy;
 use crate::commands::inventory::replacement::Replacement;
+use crate::commands::inventory::stand_ins::StandIns;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind};
@@ -47,6 +47,8 @@ pub(crate) struct ArchiveChoice {
     pub replacements: Vec<PathBuf>,
     /// The flags of the printed command that restores a collection which is left out.
     pub flags_for_left_out: Vec<Flag>,
+    /// True if the archives are chosen for a drill, which tests the collections that a recovery needs.
+    pub is_for_drill: bool,
 }
 
 /// The archives that were chosen for an [`ArchiveChoice`], with the warnings and errors about collections that are left
@@ -64,11 +66,12 @@ pub(crate) struct ChosenArchives {
     pub points: BTreeSet<PathBuf>,
     /// The chosen archives that are empty, although an earlier archive of their collection has objects.
     pub emptied: Vec<Shrinkage>,
-    /// The archives whose restore is incomplete because a later archive is lost, each with what has happened to the
-    /// later one.
+    /// The archives that may not hold the last state of their collections, although the user has not named them.
+    pub stand_ins: StandIns,
+    /// For each archive that an unfinished job keeps: what had become of a later archive when the job began.
     pub superseded: BTreeMap<PathBuf, String>,
-    /// The archives that stand in for a damaged or missing one, although the user has not chosen them.
-    pub older_copies: BTreeMap<PathBuf, OlderCopy>,
+    /// For each archive that an unfinished job keeps: why it may be that of another cluster.
+    pub doubtful_sources: BTreeMap<PathBuf, String>,
     /// The chosen archives whose collection has a later usable backup.
     pub outdated: BTreeSet<PathBuf>,
     /// The collections that are not restored until the user has made a decision, each with the error that asks for it.
@@ -95,6 +98,7 @@ pub(super) struct Chooser<'a> {
     pub replacements: Vec<Replacement>,
     /// The flags of the printed command that restores a collection which is left out.
     pub flags_for_left_out: &'a [Flag],
+    pub is_for_drill: bool,
 }
 
 impl Chooser<'_> {

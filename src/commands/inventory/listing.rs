@@ -16,6 +16,7 @@ use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::model::is_meant;
 use crate::printed;
+use crate::retry::pause_before_second_reading;
 use crate::storage::{MANIFEST, Staging, Storage};
 
 /// The number of archives that are opened at the same time in a folder.
@@ -111,7 +112,7 @@ impl Listing {
         };
 
         let mut listing = Listing::default();
-        for (name, outcome) in reader.read_all(&shown) {
+        for (name, outcome) in reader.read_all_and_confirm_faults(&shown) {
             match outcome {
                 Ok(None) if reader.deleted.contains(name) => {}
                 Ok(None) => listing.others.push(name.to_owned()),
@@ -154,6 +155,15 @@ impl Listing {
     /// True if the listing shows a hidden file of this kind beside `archive`.
     pub(super) fn has_hidden_file(&self, file: HiddenFile, archive: &str) -> bool {
         self.names.contains_key(&file.name(archive))
+    }
+
+    /// True if the listing shows the report of `archive`, plain or encrypted, which its backup writes at its end.
+    pub(super) fn has_report(&self, archive: &str) -> bool {
+        let plain = catalog::REPORT.name(archive);
+        self.names.contains_key(&plain)
+            || self
+                .names
+                .contains_key(&(plain + catalog::ENCRYPTED_ENDING))
     }
 
     /// True if the archive `file` is encrypted, and the command has no key.
@@ -338,6 +348,25 @@ struct ArchiveReader<'a> {
 }
 
 impl ArchiveReader<'_> {
+    /// Like [`ArchiveReader::read_all`], but an archive counts as damaged or missing only if a second reading agrees.
+    fn read_all_and_confirm_faults<'n>(
+        &self,
+        shown: &[(&'n str, u64)],
+    ) -> BTreeMap<&'n str, Result<Listed>> {
+        let mut all = self.read_all(shown);
+        let mut faulty = shown.to_vec();
+        faulty.retain(|(name, _)| {
+            let error = all.get(name).and_then(|it| it.as_ref().err());
+            error.is_some_and(|it| matches!(it.kind(), Kind::Difference | Kind::NotFound))
+                && !self.deleted.contains(*name)
+        });
+        if !faulty.is_empty() {
+            pause_before_second_reading();
+            all.extend(self.read_all(&faulty));
+        }
+        all
+    }
+
     /// Reads the archives with these names and lengths, and returns the results sorted by name. The last archive of each
     /// collection comes first, and then the oldest, because the last may be a small differential. If either is large, the
     /// others are opened one by one.

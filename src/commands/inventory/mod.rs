@@ -29,6 +29,7 @@ mod replacement;
 mod restore_remarks;
 pub(super) mod runs;
 mod source_history;
+mod stand_ins;
 mod stock;
 mod tenants;
 mod unlisted;
@@ -59,7 +60,7 @@ pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
 pub use named_archives::{find_archives, find_exactly, show_archive};
-pub(crate) use newer_archives::OlderCopy;
+pub(crate) use named_archives::{find_archives_and_stand_ins, find_exactly_with_stand_ins};
 pub(super) use older_archives::{OlderArchive, next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
@@ -67,6 +68,7 @@ pub(crate) use prune::{plan_deleted_collections_prune, plan_single_archive_remov
 pub(crate) use rekey::rekey;
 pub(crate) use replacement::substitute_user_chosen_archives;
 pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
+pub(crate) use stand_ins::{OlderCopy, SharedName, StandIns, as_loss_of_last_archive};
 pub(super) use stock::DestinationContents;
 pub(super) use tenants::{
     encode_omitted_tenants_note, encode_restore_point_notes, has_readable_tenant_names,

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use crate::archive::short_name;
 use crate::catalog::{self, Choice, split_collection_from_archive_name};
 use crate::commands::inventory::archived::Archived;
-use crate::commands::inventory::chooser::ChosenArchives;
 use crate::commands::inventory::listing::unknown_collection_error;
 use crate::commands::inventory::newer_archives::skipped_newer_archive_warnings;
+use crate::commands::inventory::stand_ins::{OlderCopy, StandIns};
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
@@ -20,6 +20,16 @@ impl DestinationContents {
     /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
     /// archive.
     pub(super) fn find_named_archive(&self, session: &Session, wanted: &str) -> Result<&Archived> {
+        self.find_and_judge_named_archive(session, wanted, &mut StandIns::default())
+    }
+
+    /// Like [`DestinationContents::find_named_archive`], and adds the archive to `stand_ins` if `latest` has found one.
+    fn find_and_judge_named_archive(
+        &self,
+        session: &Session,
+        wanted: &str,
+        stand_ins: &mut StandIns,
+    ) -> Result<&Archived> {
         let place =
             catalog::find_archive_named_by_user(&self.holdings, wanted).map_err(|mut error| {
                 if let Some(name) = wanted.strip_prefix("latest:") {
@@ -38,7 +48,8 @@ impl DestinationContents {
             let choice = catalog::choose_archives_to_restore(&self.holdings, &entry.cluster);
             if let Some(chosen) = choice.collections.get(entry.collection.as_str()) {
                 self.refuse_unreadable_newer_archive(&choice, chosen, place)?;
-                let missing = self.missing_newer_archive_warning(&choice, chosen, place);
+                let older = self.older_copy(&choice, chosen, place, None);
+                let missing = older.as_ref().and_then(OlderCopy::missing_archive_warning);
                 for warning in missing.into_iter().chain(skipped_newer_archive_warnings(
                     &choice,
                     chosen,
@@ -47,6 +58,13 @@ impl DestinationContents {
                 )) {
                     session.warn(&warning);
                 }
+
+                let path = self.storage.path(&entry.file);
+                let shared = self.shared_name(&choice, chosen, &entry.file);
+                stand_ins
+                    .older_copies
+                    .extend(older.map(|it| (path.clone(), it)));
+                stand_ins.shared_names.extend(shared.map(|it| (path, it)));
             }
         }
         Ok(&self.listing.archives[place])
@@ -115,54 +133,53 @@ fn may_be_named(file: &str, wanted: &str) -> bool {
 
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
 pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
-    let stock = DestinationContents::read(session, from)?;
+    find_archives_and_stand_ins(session, from, wanted).map(|(paths, _)| paths)
+}
+
+/// Like [`find_archives`], and also returns the stand-ins among the archives that `latest` has found.
+pub(crate) fn find_archives_and_stand_ins(
+    session: &Session,
+    from: &Path,
+    wanted: &[String],
+) -> Result<(Vec<PathBuf>, StandIns)> {
+    let stock = DestinationContents::read_for_choice(session, from)?;
     stock.listing.warn_of_unusable_archives(session);
     let explain = |it| stock.listing.hint_at_unlisted(&*stock.storage, it);
     stock
         .listing
         .check_has_archives(&*stock.storage)
         .map_err(explain)?;
-    let find = |wanted: &String| {
-        Ok(stock
-            .storage
-            .path(&stock.find_named_archive(session, wanted)?.entry.file))
-    };
-    wanted.iter().map(find).collect()
-}
 
-impl ChosenArchives {
-    /// Notes which of the `latest` archives, which that word has found at `from`, stand in for lost ones.
-    pub fn note_older_copies(
-        &mut self,
-        session: &Session,
-        from: &Path,
-        latest: &[PathBuf],
-    ) -> Result<()> {
-        let stock = DestinationContents::read(session, from)?;
-        for (place, archive) in stock.holdings.archives.iter().enumerate() {
-            let path = stock.storage.path(&archive.entry.file);
-            if latest.contains(&path) {
-                let choice =
-                    catalog::choose_archives_to_restore(&stock.holdings, &archive.entry.cluster);
-                let older = stock.older_copy(&choice, place, None);
-                self.older_copies.extend(older.map(|it| (path, it)));
-            }
-        }
-        Ok(())
+    let mut paths = Vec::new();
+    let mut stand_ins = StandIns::default();
+    for word in wanted {
+        let found = stock.find_and_judge_named_archive(session, word, &mut stand_ins)?;
+        paths.push(stock.storage.path(&found.entry.file));
     }
+    Ok((paths, stand_ins))
 }
 
 /// Returns the path of the archive at a destination whose id or file name is exactly `word`, or that `latest` means.
 /// Returns `None` if there is no such archive, because `word` may then be the name of a collection.
 pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
-    let stock = DestinationContents::read(session, from)?;
+    find_exactly_with_stand_ins(session, from, word).map(|(path, _)| path)
+}
+
+/// Like [`find_exactly`], and also returns the archive as a stand-in if `latest` has found one.
+pub(crate) fn find_exactly_with_stand_ins(
+    session: &Session,
+    from: &Path,
+    word: &str,
+) -> Result<(Option<PathBuf>, StandIns)> {
+    let stock = DestinationContents::read_for_choice(session, from)?;
+    let mut stand_ins = StandIns::default();
     let is_latest = word == "latest" || word.starts_with("latest:");
     let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
     if !is_latest && !stock.listing.archives.iter().any(is_named) {
-        return Ok(None);
+        return Ok((None, stand_ins));
     }
-    let found = stock.find_named_archive(session, word)?;
-    Ok(Some(stock.storage.path(&found.entry.file)))
+    let found = stock.find_and_judge_named_archive(session, word, &mut stand_ins)?;
+    Ok((Some(stock.storage.path(&found.entry.file)), stand_ins))
 }
 
 /// Finds the archive that a user names by id, by file name or as `latest`, and returns it with its path.

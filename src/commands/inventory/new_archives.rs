@@ -29,6 +29,8 @@ pub(crate) struct NewArchives {
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
     /// The proofs of the archives that this attempt has verified, by their paths.
     proofs: Mutex<BTreeMap<PathBuf, IntactArchive>>,
+    /// The paths of the archives that this attempt has finished and that count as complete.
+    complete: Mutex<BTreeSet<PathBuf>>,
     /// The paths of the archives whose backups began before a restore into their collections.
     outdated: Mutex<BTreeSet<PathBuf>>,
     /// The records of the runs at each destination, as the first job that needed them has read them.
@@ -57,6 +59,15 @@ impl NewArchives {
     /// The proof of the archive at `path`; `None` unless this attempt has verified that archive.
     pub(in crate::commands) fn take_proof(&self, path: &Path) -> Option<IntactArchive> {
         self.proofs.lock().remove(path)
+    }
+
+    pub fn note_complete(&self, path: &Path) {
+        self.complete.lock().insert(path.to_owned());
+    }
+
+    /// True if this attempt has finished the archive at `path`, and it counts as complete whatever its job's exit code.
+    pub fn is_complete(&self, path: &Path) -> bool {
+        self.complete.lock().contains(path)
     }
 
     pub fn note_outdated(&self, path: &Path) {

@@ -38,7 +38,7 @@ impl Overview {
         selector: &Selector,
         max_age: Duration,
     ) -> Result<Option<Self>> {
-        let mut stock = match DestinationContents::read(session, from) {
+        let mut stock = match DestinationContents::read_for_choice(session, from) {
             Err(error) if error.kind() == Kind::NotFound => return Ok(None),
             stock => stock?,
         };

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use crate::catalog::counts_for_cluster;
 use crate::catalog::{Absence, Choice, CollectionChoice, MAX_FALLBACK_SECONDS, OpenLoss};
+use crate::catalog::{choose_archives_for_each_server, counts_for_cluster};
 use crate::commands::inventory::chooser::{Chooser, ChosenArchives};
 use crate::commands::inventory::format_to_minute;
 use crate::commands::inventory::loss::{Shrinkage, warn_of_unaccepted_losses};
 use crate::commands::inventory::newer_archives::skipped_newer_archive_warnings;
 use crate::commands::inventory::points::restore_command_for_points;
+use crate::commands::inventory::stand_ins::OlderCopy;
 use crate::count::{counted, grouped, some_of};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
@@ -19,7 +20,7 @@ use crate::printed::{self, Flag, PrintedCommand, Verb};
 const MOST_NAMED: usize = 10;
 
 impl Chooser<'_> {
-    /// Warns about the chosen archives, and adds their losses and moved aliases to `result`. An alias that has moved to
+    /// Warns about the chosen archives, and adds their losses, stand-ins and moved aliases to `result`. An alias that has moved to
     /// another collection is not restored if that collection is restored, too. With `is_everything`, and for a deleted
     /// collection, a moved alias is never restored, unless the user has named the archive.
     pub(super) fn report_on_chosen_archives(
@@ -37,6 +38,11 @@ impl Chooser<'_> {
             }
         }
 
+        let later = self
+            .until
+            .map(|_| choose_archives_for_each_server(&self.stock.holdings));
+        let present = later.as_deref().unwrap_or(&self.choices);
+
         let mut passed = Vec::new();
         for (&name, &place) in &taken {
             let entry = holdings.entry_of_archive(place);
@@ -50,10 +56,8 @@ impl Chooser<'_> {
                 continue;
             };
 
-            passed.extend(
-                self.stock
-                    .missing_newer_archive_warning(choice, chosen, place),
-            );
+            let older = self.stock.older_copy(choice, chosen, place, self.until);
+            passed.extend(older.as_ref().and_then(OlderCopy::missing_archive_warning));
             passed.extend(skipped_newer_archive_warnings(
                 choice,
                 chosen,
@@ -72,14 +76,24 @@ impl Chooser<'_> {
                 };
                 result.emptied.push(Shrinkage::from_loss(holdings, loss));
             }
-            if !is_typed && let Some(older) = self.stock.older_copy(choice, place, self.until) {
-                result.older_copies.insert(path.clone(), older);
-            }
-            if !is_typed && chosen.newest == Some(place) {
-                let broken = self.stock.describe_lost_later_archive(choice, chosen);
-                result
-                    .superseded
-                    .extend(broken.map(|why| (path.clone(), why)));
+            if !is_typed {
+                let stand_ins = &mut result.stand_ins;
+                let mut older =
+                    older.filter(|it| !(it.is_deleted_since && self.is_drilled_unnamed(name)));
+                if older.is_none() && is_everything && chosen.newest != Some(place) {
+                    older = self.older_copy_beside_stand_in(choice, place);
+                }
+                stand_ins
+                    .older_copies
+                    .extend(older.map(|it| (path.clone(), it)));
+                let now = present.iter().find(|it| it.server == choice.server);
+                let shared = now.and_then(|it| {
+                    self.stock
+                        .shared_name(it, it.collections.get(name)?, &entry.file)
+                });
+                stand_ins
+                    .shared_names
+                    .extend(shared.map(|it| (path.clone(), it)));
             }
 
             let mut moved = choice.aliases_moved_since_archive(place);
@@ -110,6 +124,28 @@ impl Chooser<'_> {
             self.warn_of_old_archives(&taken);
             self.warn_of_unrecorded_runs(&taken);
         }
+    }
+
+    /// Describes the archive at index `place`, which is taken instead of a newer one to keep references consistent, if
+    /// the cause is that another collection of its run has lost its newest archive.
+    fn older_copy_beside_stand_in(&self, choice: &Choice<'_>, place: usize) -> Option<OlderCopy> {
+        let timeline = &self.holdings.timeline;
+        let run = timeline.run_that_made_archive(place)?;
+        let cause = choice.collections.values().find_map(|other| {
+            let last = other.newest?;
+            let mut named = self.replacements.iter();
+            if timeline.run_that_made_archive(last) != Some(run)
+                || other.absence.is_some()
+                || named.any(|it| it.is_for_collection(other.collection))
+            {
+                return None;
+            }
+            self.stock.older_copy(choice, other, last, self.until)
+        })?;
+        Some(OlderCopy {
+            taken: self.holdings.entry_of_archive(place).clone(),
+            ..cause
+        })
     }
 
     /// Warns of the `taken` archives that are much older than the last backup of their server.

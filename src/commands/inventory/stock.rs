@@ -186,6 +186,16 @@ impl DestinationContents {
         &self,
         collection: &str,
     ) -> impl Iterator<Item = &str> + use<'_> {
+        let reported = self.reported_archives(collection);
+        reported.filter(|it| !self.listing.names.contains_key(*it))
+    }
+
+    /// The names of the archives with objects that have a report, among those that begin with the name of this
+    /// `collection`.
+    pub(super) fn reported_archives(
+        &self,
+        collection: &str,
+    ) -> impl Iterator<Item = &str> + use<'_> {
         let names = &self.listing.names;
         let start = hidden_prefix(&short_name(collection));
         let hidden = names
@@ -194,9 +204,7 @@ impl DestinationContents {
             .take_while(move |it| it.starts_with(&start));
         let reported =
             hidden.filter_map(|it| REPORT.stem_of(it.trim_end_matches(ENCRYPTED_ENDING)));
-        reported.filter(|it| {
-            !names.contains_key(*it) && split_collection_from_archive_name(it).is_some()
-        })
+        reported.filter(|it| split_collection_from_archive_name(it).is_some())
     }
 
     /// A note that names the servers besides `own` that have archives at this destination, if there are any.

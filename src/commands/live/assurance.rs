@@ -7,6 +7,11 @@
 //! unchanged count differs from the listing, or if the replica had missed a write. With neither a proof nor a stale
 //! replica, the read is *unproven*. For a collection with one replica, nothing is sent and nothing is recorded.
 //!
+//! An unproven read counts only if a [measurement](super::replica_gap) has found no gap *between* it and an earlier
+//! read. The earlier read removes the deletions that a replica has missed, which would hide missed insertions. And a
+//! measurement after the last read would overlook a gap that the server has repaired in between. Without a count of the
+//! majority, the read is *unmeasured*, and a job that saves or copies it is incomplete.
+//!
 //! The result is the read's *assurance*. It follows from the *evidence*, which is what the pages of the read have shown
 //! about the replicas.
 
@@ -19,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::archive::ReplicaReadGuarantee;
 use crate::commands::listing::reconcile;
 use crate::commands::live::lookup;
+use crate::commands::live::replica_gap::{GapMeter, Measurement};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
@@ -41,7 +47,8 @@ const REPAIR_ROUND: Duration = Duration::from_secs(30);
 const REPAIR_TIME: Duration = Duration::from_secs(75);
 
 /// The hint that tells the user how to get a proof that a read of a replicated collection is complete.
-const NODE_URL_HINT: &str = "pass the address of each node with --node-url";
+const NODE_URL_HINT: &str =
+    "pass the address of each node with --node-url, or set `node_urls` in the profile";
 
 /// What one read of a collection has shown about its replicas: either how certain it is that the read saw every object,
 /// or that a replica is stale.
@@ -95,8 +102,9 @@ impl<'a> ReadCompletenessCheck<'a> {
         let client = self.client;
         let name = self.name;
         client.clear_replica_evidence(name);
+        client.forget_counts_by_listing(name);
         self.before = None;
-        let is_of_use = client.counts_by_replica_majority() || !client.has_node_urls();
+        let is_of_use = client.counts_by_replica_majority(name) || !client.has_node_urls();
         if client.checks_replicas(name) && is_of_use && !client.are_writes_blocked(name) {
             self.before = Some(self.count_objects_per_tenant().await?);
         }
@@ -155,7 +163,8 @@ impl<'a> ReadCompletenessCheck<'a> {
             CountComparison::Equal => true,
             CountComparison::Moved => false,
         };
-        let is_proven = is_still && client.counts_by_replica_majority() && !evidence.is_unchecked;
+        let is_proven =
+            is_still && client.counts_by_replica_majority(name) && !evidence.is_unchecked;
         Ok(match &evidence.lacking {
             Some(why) => self.stale_replica_finding(why),
             None if is_proven => ReadFinding::Settled(Some(ReplicaReadGuarantee::Proven)),
@@ -178,6 +187,26 @@ impl<'a> ReadCompletenessCheck<'a> {
         }
         let counts = ServerHandle::new(&policy, self.client).counts_of(self.name, &self.tenants);
         Ok(counts.await?.into_iter().map(Some).collect())
+    }
+
+    /// The tenants in which the last read may have missed objects: those whose count differs from the number of listed
+    /// objects. In a collection without tenants the numbers are not compared, because deletions can make them equal.
+    async fn tenants_to_measure(&self) -> Result<Vec<Tenant>> {
+        if self.tenants == [Tenant::NONE] || !self.client.counts_by_replica_majority(self.name) {
+            return Ok(self.tenants.clone());
+        }
+        let counts = match self.count_objects_per_tenant().await {
+            // For example, a tenant was deleted or deactivated.
+            Err(error) if error.kind() == self.client.role().refused() => {
+                return Ok(self.tenants.clone());
+            }
+            counts => counts?,
+        };
+        let listed = self.client.replica_evidence(self.name).listed;
+        let differing = self.tenants.iter().zip(counts).filter(|(tenant, count)| {
+            count.is_some_and(|count| count != listed.get(*tenant).copied().unwrap_or(0))
+        });
+        Ok(differing.map(|(tenant, _)| tenant.clone()).collect())
     }
 
     /// Counts the objects again after a read, and compares the counts with those before the read and with the number of
@@ -239,12 +268,17 @@ impl<'a> ReadCompletenessCheck<'a> {
 
     /// The finding that a replica of the collection is stale, with `why` in its error message.
     fn stale_replica_finding(&self, why: &str) -> ReadFinding {
+        ReadFinding::Stale(self.stale_replica_error(why))
+    }
+
+    /// The transient error that says that a replica of the collection is stale, and `why`.
+    fn stale_replica_error(&self, why: &str) -> Error {
         let message = format!(
             "a replica of `{}` at {} is stale: {why}",
             self.name,
             self.client.address()
         );
-        ReadFinding::Stale(Error::transient(message).with_hint(NODE_URL_HINT))
+        Error::transient(message).with_hint(NODE_URL_HINT)
     }
 }
 
@@ -256,6 +290,8 @@ struct ReadStart {
     suspects: Option<BTreeSet<Tenant>>,
     began: Option<i64>,
     has_repeated: bool,
+    #[serde(default)]
+    is_measured: bool,
 }
 
 impl ReadStart {
@@ -275,6 +311,10 @@ pub(crate) struct StaleReplicaCheck<'a> {
     began: Option<i64>,
     /// True once the read was repeated because it had listed objects that were created after the count.
     has_repeated: bool,
+    /// True once a measurement after an earlier read has found no gap.
+    is_measured: bool,
+    /// True if the caller reads the collection once more after this check has ended, which then follows the measurement.
+    is_preparation: bool,
     /// The progress of the stage, which stores the counts from the start of the read so that a later attempt can
     /// continue the read.
     progress: StageProgress,
@@ -300,6 +340,8 @@ impl<'a> StaleReplicaCheck<'a> {
             has_warned: false,
             began: None,
             has_repeated: false,
+            is_measured: false,
+            is_preparation: false,
             progress: StageProgress::unrecorded(),
             has_read: false,
         }
@@ -330,13 +372,14 @@ impl<'a> StaleReplicaCheck<'a> {
         if !client.checks_replicas(name) {
             return self.counts.reset_and_count_before_read().await;
         }
+        self.is_measured |= client.has_no_replica_gap(name, &self.counts.tenants);
         if !std::mem::replace(&mut self.has_read, true)
             && let Some(start) = self.progress.last_note(ReadStart::NOTE)?
         {
             self.adopt_recorded_read_start(start);
             return Ok(());
         }
-        if client.counts_by_replica_majority() && !client.has_node_urls() {
+        if client.counts_by_replica_majority(name) && !client.has_node_urls() {
             self.began = ServerHandle::new(&policy.apart(), client)
                 .server_time()
                 .await?;
@@ -349,6 +392,7 @@ impl<'a> StaleReplicaCheck<'a> {
             suspects: self.counts.suspects.clone(),
             began: self.began,
             has_repeated: self.has_repeated,
+            is_measured: self.is_measured,
         };
         self.progress.record_note(ReadStart::NOTE, &start)
     }
@@ -367,6 +411,7 @@ impl<'a> StaleReplicaCheck<'a> {
         check.suspects = start.suspects;
         self.began = start.began;
         self.has_repeated = start.has_repeated;
+        self.is_measured = start.is_measured;
     }
 
     /// Judges the read that has just ended. Returns `Break` with how certain it is that the read saw every object, or
@@ -389,30 +434,110 @@ impl<'a> StaleReplicaCheck<'a> {
                     }
                     assurance = Some(ReplicaReadGuarantee::Unproven);
                 }
-                // Reads have repaired what the replica listed. Only the server can give it the objects that it lacks.
-                let may_lack = assurance == Some(ReplicaReadGuarantee::Unproven)
-                    && evidence.was_ever_stale
-                    && !client.are_writes_blocked(name);
-                if may_lack
-                    && self
-                        .await_remaining_repair_time(REPAIR_TIME, client.age())
-                        .await?
+                if assurance == Some(ReplicaReadGuarantee::Unproven)
+                    && !client.are_writes_blocked(name)
                 {
-                    return client.reconnect().map(ControlFlow::Continue);
+                    return Box::pin(self.decide_on_unproven_read(&evidence)).await;
                 }
                 Ok(ControlFlow::Break(assurance))
             }
             ReadFinding::Stale(error) if client.are_writes_blocked(name) => {
                 Err(unrepairable_stale_replica_error(&error))
             }
-            ReadFinding::Stale(error) => {
-                if !std::mem::replace(&mut self.has_warned, true) {
-                    lookup::warn_of_retry_wait(self.session, &error);
+            ReadFinding::Stale(error) => self
+                .await_stale_replica(error)
+                .await
+                .map(ControlFlow::Continue),
+        }
+    }
+
+    /// Like [`StaleReplicaCheck::decide_whether_to_reread`], for a read that has neither a proof nor a stale replica.
+    async fn decide_on_unproven_read(
+        &mut self,
+        evidence: &Evidence,
+    ) -> Result<ControlFlow<Option<ReplicaReadGuarantee>>> {
+        let client = self.counts.client;
+        let mut assurance = ReplicaReadGuarantee::Unproven;
+        let mut is_reread_due = false;
+        if self.needs_measurement() {
+            let tenants = self.counts.tenants_to_measure().await?;
+            match self.measure(&tenants).await? {
+                Measurement::Gap(why) => {
+                    let error = self.counts.stale_replica_error(&why);
+                    return self
+                        .await_stale_replica(error)
+                        .await
+                        .map(ControlFlow::Continue);
                 }
-                self.tries.pause(error).await?;
-                client.reconnect().map(ControlFlow::Continue)
+                Measurement::NoGap => is_reread_due = !tenants.is_empty() && !self.is_preparation,
+                Measurement::Impossible => assurance = ReplicaReadGuarantee::Unmeasured,
             }
         }
+
+        // Reads have repaired what the replica listed. Only the server can give it the objects that it lacks, and these
+        // may be too few for a measurement.
+        if evidence.was_ever_stale {
+            is_reread_due |= self
+                .await_remaining_repair_time(REPAIR_TIME, client.age())
+                .await?;
+        }
+        if is_reread_due {
+            return client.reconnect().map(ControlFlow::Continue);
+        }
+        Ok(ControlFlow::Break(Some(assurance)))
+    }
+
+    /// Waits before the read is repeated because of the stale replica that `error` describes, and makes new connections.
+    /// Fails once the retry policy allows no more waiting.
+    async fn await_stale_replica(&mut self, error: Error) -> Result<()> {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            lookup::warn_of_retry_wait(self.session, &error);
+        }
+        self.tries.pause(error).await?;
+        self.counts.client.reconnect()
+    }
+
+    /// True if an unproven read would not count yet. With the addresses of the nodes, a read has the ids of every replica
+    /// that is up.
+    fn needs_measurement(&self) -> bool {
+        !self.is_measured && !self.counts.client.has_node_urls()
+    }
+
+    /// Measures the replicas of `tenants`. If there is no gap, later reads of all tenants of this check count.
+    async fn measure(&mut self, tenants: &[Tenant]) -> Result<Measurement> {
+        let ReadCompletenessCheck {
+            policy,
+            client,
+            name,
+            ..
+        } = self.counts;
+        let meter = GapMeter {
+            session: self.session,
+            policy,
+            client,
+            name,
+        };
+        let measurement = meter.measure(tenants).await?;
+        if measurement == Measurement::NoGap {
+            self.is_measured = true;
+            client.note_no_replica_gap(name, &self.counts.tenants);
+        }
+        Ok(measurement)
+    }
+
+    /// Measures the replicas after the caller has read all tenants by itself, so that the first read of this check can
+    /// count. A gap is not waited for yet: behind a balancer that read repairs it, and otherwise it is measured again.
+    pub async fn measure_after_earlier_read(&mut self) -> Result<()> {
+        let ReadCompletenessCheck { client, name, .. } = self.counts;
+        if !client.checks_replicas(name)
+            || !client.counts_by_replica_majority(name)
+            || !self.needs_measurement()
+            || client.has_no_replica_gap(name, &self.counts.tenants)
+        {
+            return Ok(());
+        }
+        let tenants = self.counts.tenants_to_measure().await?;
+        self.measure(&tenants).await.map(drop)
     }
 
     /// Gives the server time to repair its replicas before a second listing that may prove nothing: waits until one
@@ -469,16 +594,17 @@ fn unrepairable_stale_replica_error(stale: &Error) -> Error {
 }
 
 /// Fails if no read of the replicated collection can be proven to see every object. `what` names the operation that
-/// needs the proof, for the error message.
+/// needs the proof, for the error message, and `blocks_writes` is true if it reads while writes are blocked.
 pub(crate) async fn check_completeness_provable(
     session: &Session,
     client: &Client,
     name: &CollectionName,
     what: &str,
+    blocks_writes: bool,
 ) -> Result<()> {
     let Some(why) = session
         .server_handle(client)
-        .why_reads_are_unverifiable(name)
+        .why_reads_are_unverifiable(name, blocks_writes)
         .await?
     else {
         return Ok(());
@@ -494,24 +620,19 @@ pub(crate) async fn check_completeness_provable(
         .with_hint(hint))
 }
 
-/// Warns that a read of a replicated collection is not proven to have seen every object, and tells the user how to get
-/// a proof.
-pub(crate) fn warn_of_unproven_read(session: &Session, client: &Client, name: &CollectionName) {
-    let other = if client.counts_by_replica_majority() {
-        ", or read while nothing is inserted or deleted"
-    } else {
-        ""
-    };
-    session.warn(&format!(
-        "it is not proven that every object of `{name}` was read: the replica that answered \
-         may lack some; for a proof, {NODE_URL_HINT}{other}"
-    ));
+/// The sentence which says that a read of a replicated collection could be neither proven nor measured, and names the
+/// cure.
+pub(crate) fn describe_unmeasured_read(client: &Client, name: &CollectionName) -> String {
+    let why = client.why_counts_are_not_by_majority(name);
+    let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
+    format!(
+        "objects of `{name}` may be missing, because its replicas cannot be compared{why}; {NODE_URL_HINT}"
+    )
 }
 
 /// Stores and reads, in a job's state, how certain it is that the read of one replicated source collection saw every
 /// object.
 pub(crate) struct AssuranceRecord<'a> {
-    pub session: &'a Session,
     pub client: &'a Client,
     pub name: &'a CollectionName,
     pub folder: &'a JobFolder,
@@ -525,45 +646,46 @@ impl AssuranceRecord<'_> {
         ASSURANCE.of_member(self.member).of(&self.folder.state()?)
     }
 
-    /// Records the assurance of the read of the source in the job's state, and warns if the read is unproven. Does
-    /// nothing for `None`.
-    pub fn record_and_warn_if_unproven(
-        &self,
-        assurance: Option<ReplicaReadGuarantee>,
-    ) -> Result<()> {
+    /// Records the assurance of the read of the source in the job's state. Does nothing for `None`.
+    pub fn record(&self, assurance: Option<ReplicaReadGuarantee>) -> Result<()> {
         let Some(assurance) = assurance else {
             return Ok(());
         };
-        if assurance == ReplicaReadGuarantee::Unproven {
-            warn_of_unproven_read(self.session, self.client, self.name);
-        }
         let note = ASSURANCE.of_member(self.member);
         self.folder
             .update_state(|state| note.set(state, &assurance))
             .map(drop)
     }
 
-    /// The verdict on the read of the source: incomplete if `--consistency all` demands a proof that every object was
-    /// read and that proof is missing, and otherwise complete.
-    pub fn verdict_on_read_completeness(&self) -> Result<Verdict> {
+    /// True if `--consistency all` demands a proof that every object was read, and that proof is missing.
+    pub fn lacks_demanded_proof(&self) -> Result<bool> {
         let is_demanded = self.client.replicas().consistency == Consistency::All;
-        let lacks_proof = self
-            .recorded_read_assurance()?
-            .is_some_and(|it| it != ReplicaReadGuarantee::Proven);
-        Ok(if is_demanded && lacks_proof {
+        let assurance = self.recorded_read_assurance()?;
+        Ok(is_demanded && assurance.is_some_and(|it| it != ReplicaReadGuarantee::Proven))
+    }
+
+    /// The verdict on the read of the source: incomplete if it is unmeasured or lacks a demanded proof.
+    pub fn verdict_on_read_completeness(&self) -> Result<Verdict> {
+        let is_unmeasured =
+            self.recorded_read_assurance()? == Some(ReplicaReadGuarantee::Unmeasured);
+        Ok(if is_unmeasured || self.lacks_demanded_proof()? {
             Verdict::Incomplete
         } else {
             Verdict::Complete
         })
     }
 
-    /// The sentence for the job's summary which says that the read of the replicas is not proven complete; `None` if
-    /// the read is proven or needs no proof.
-    pub fn unproven_read_message(&self) -> Result<Option<String>> {
-        Ok(self
-            .recorded_read_assurance()?
-            .filter(|it| *it != ReplicaReadGuarantee::Proven)
-            .map(|it| it.to_string()))
+    /// The sentences for the job's summary which say that the read of the replicas is not proven complete; none if the
+    /// read is proven or needs no proof.
+    pub fn unproven_read_notes(&self) -> Result<Vec<String>> {
+        Ok(match self.recorded_read_assurance()? {
+            None | Some(ReplicaReadGuarantee::Proven) => Vec::new(),
+            Some(unmeasured @ ReplicaReadGuarantee::Unmeasured) => vec![
+                describe_unmeasured_read(self.client, self.name),
+                unmeasured.to_string(),
+            ],
+            Some(assurance) => vec![assurance.to_string()],
+        })
     }
 }
 
@@ -583,7 +705,10 @@ pub(crate) async fn list_until_replicas_agree(
     session.reporter.event(&Event::Stage { doing });
     let policy = session.context().policy;
     let waiting = session.context().policy.apart();
-    let mut check = StaleReplicaCheck::new(session, &waiting, client, name, tenants);
+    let mut check = StaleReplicaCheck {
+        is_preparation: true,
+        ..StaleReplicaCheck::new(session, &waiting, client, name, tenants)
+    };
     loop {
         check.record_counts_before_read().await?;
         reconcile::count_and_list_first(&policy, source, 0).await?;

@@ -5,7 +5,8 @@
 //! `docs/reference/permissions.md`.
 
 use crate::commands::session::Session;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Reaction, Result};
+use crate::model::CollectionName;
 use crate::weaviate::Client;
 
 /// A step that needs permissions on the server, and that a job takes with or after its first change there.
@@ -87,4 +88,34 @@ pub(crate) async fn warn_of_hidden_collections(session: &Session, client: &Clien
         ));
     }
     Ok(())
+}
+
+/// True if the server may have collections that its list leaves out. A key that has lost its last permission reports
+/// none, so a list that `is_empty` is doubted too.
+pub(crate) async fn may_have_unlisted_collections(
+    session: &Session,
+    client: &Client,
+    is_empty: bool,
+) -> Result<bool> {
+    if is_empty {
+        return Ok(true);
+    }
+    session.server_handle(client).may_hide_collections().await
+}
+
+/// Returns those of the `unlisted` collections that the key may not read. The server does not say whether they exist.
+pub(crate) async fn forbidden_collections(
+    session: &Session,
+    client: &Client,
+    unlisted: Vec<CollectionName>,
+) -> Result<Vec<CollectionName>> {
+    let mut forbidden = Vec::new();
+    for name in unlisted {
+        match session.server_handle(client).collection(&name).await {
+            Ok(_) => {}
+            Err(error) if error.reaction() == Reaction::Forbidden => forbidden.push(name),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(forbidden)
 }

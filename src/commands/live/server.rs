@@ -71,7 +71,8 @@ retried! {
         shard_index_states(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
     "ask for the state of the indexes":
         shard_index_states_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
-    "check the replicas": why_reads_are_unverifiable(name: &CollectionName) -> Option<String>;
+    "check the replicas":
+        why_reads_are_unverifiable(name: &CollectionName, blocks_writes: bool) -> Option<String>;
     "ask for the version": meta() -> Meta;
     "read the server's time": server_time() -> Option<i64>;
     "check the permissions of the key": sees_aliases(name: &CollectionName) -> bool;

@@ -29,8 +29,8 @@
 //!
 //! | record | evidence | decides |
 //! |---|---|---|
-//! | the journal's intents | ids | which batch is in doubt |
-//! | `planned` in `conflicts/decision.rs` | ids, stored times before the write | what an interrupted merge may have written |
+//! | the journal's intents | ids | which batch is in doubt; so any other object that `writing/first_pass.rs` finds is foreign |
+//! | `planned` in `conflicts/decision.rs` | ids, stored times before the write | what an interrupted merge may have written; which repeated ids of a file are the job's |
 //! | `kept`, also there | ids, stored times in the source | what a copy's last comparison excuses |
 //! | `seen`; `compared`, also there | ids; stored times | what others have deleted; changed since `--replace` compared |
 //! | `OwnWritesFile` | ids, our clock + 100 ms | whether a tenant stays active, and which objects await references |
@@ -49,6 +49,7 @@ mod conflicts;
 mod found_active;
 mod group;
 mod indexes;
+mod keys_file;
 mod last_check;
 mod plan;
 mod progress;
@@ -83,8 +84,8 @@ pub(super) use conflicts::last_writes::REWRITE_BY_IDS;
 pub(super) use conflicts::lookup::TargetObjectReader;
 pub(super) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED, reports_prevented_loss};
 pub(super) use conflicts::{
-    ConflictSink, MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path,
-    conflict_error, seen_keys_path,
+    MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path, conflict_error,
+    seen_keys_path,
 };
 pub(super) use group::{FinishedTarget, Receiver, Supplier, create_or_check_targets};
 pub(super) use indexes::searchable::IndexStageJob;
@@ -130,6 +131,7 @@ pub(super) use target_setup::life_cycle::{
 };
 pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
 pub(super) use writing::direct_batch::{IncompleteObjects, write_page_with_retries};
+pub(super) use writing::first_pass::FirstPassSink;
 pub(super) use writing::second_pass::{FirstPassOutcome, SecondPassMember, build_source_and_sink};
 pub(super) use writing::sinks::SinkFactory;
 
@@ -337,7 +339,7 @@ pub(super) struct Target<'a> {
     /// the server accepts a reference only while the tenant is active in both collections.
     pub referred: Vec<Arc<InactiveTenants>>,
     pub indexing: IndexingState,
-    last_writes: Option<Arc<LastWrites>>,
+    last_writes: Arc<LastWrites>,
     /// The Weaviate version of the target's server.
     pub version: String,
     /// The index of this target among the collections that the job writes.

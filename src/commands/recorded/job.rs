@@ -12,9 +12,11 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::kind::ExactKind;
-use super::notes::{DAMAGED, LOCAL_START_TIME, RUN, RUN_ID};
+use super::notes::{DAMAGED, FIRST_FOREIGN_OBJECT, LOCAL_START_TIME, RUN, RUN_ID};
 use super::settings::JobSettings;
 use crate::catalog::ALIAS_TAG;
+use crate::error::Result;
+use crate::event::Plan;
 use crate::job::{Identity, Member};
 use crate::journal::State;
 use crate::model::address::Address;
@@ -107,6 +109,25 @@ impl<'a> RecordedJob<'a> {
     /// True if the check of this member's archive has failed, so that nothing of it was written.
     pub fn has_damaged_archive(self, member: Member) -> bool {
         matches!(DAMAGED.of_member(member).of(self.0), Ok(Some(true)))
+    }
+
+    /// The first object that the job has kept in its new collection `target`, because an application had written it.
+    pub fn first_foreign_object(self, target: &str) -> Result<Option<String>> {
+        let mut members = (0..).zip(self.0.spec.identity.targets());
+        match members.find(|(_, name)| *name == target) {
+            Some((member, _)) => FIRST_FOREIGN_OBJECT.of_member(member).of(self.0),
+            None => Ok(None),
+        }
+    }
+
+    /// Adds to the `plan` for deleting the job's collection `target` that it holds writes of applications, if the job
+    /// has found any.
+    pub fn add_foreign_objects_to_deletion_plan(self, target: &str, plan: &mut Plan) -> Result<()> {
+        if let Some(key) = self.first_foreign_object(target)? {
+            let lost = format!("what other programs have written, such as object {key}");
+            plan.words("also deletes", lost);
+        }
+        Ok(())
     }
 
     /// True if the job has found any of its archives damaged, and so needs another one.

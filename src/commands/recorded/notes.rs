@@ -36,6 +36,12 @@ pub(in crate::commands) const SKIPS_INDEX_WAIT: Note<bool> = Note::named("skips 
 /// Set if the job has lost its journal and continues with an empty one. The job may then have changed more than its
 /// journal says.
 pub(in crate::commands) const JOURNAL_LOST: Flag = Flag::named("journal lost");
+/// Set if an attempt of a restore or a copy has found that the journal had lost its last commits.
+pub(in crate::commands) const JOURNAL_ROLLED_BACK: Flag = Flag::named("journal rolled back");
+/// The note for each new collection of a restore or a copy that names the first object which the job has kept, because
+/// an application had written it.
+pub(in crate::commands) const FIRST_FOREIGN_OBJECT: Note<String> =
+    Note::named("first foreign object");
 /// Set once the archive of a backup has its final name. Later changes of the collection no longer matter to the job.
 pub(in crate::commands) const PUBLISHED: Flag = Flag::named("published");
 /// The note that holds the file name of the archive that a backup writes.

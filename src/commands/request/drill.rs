@@ -1,5 +1,6 @@
 //! The options of a drill.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,9 @@ pub(crate) struct DrillOptions {
     /// The archive of each collection of the group.
     pub archives: Vec<PathBuf>,
     pub settings: DrillSettings,
+    /// For each collection whose archive stands in for a lost one, a text that says what has become of that one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub superseded: BTreeMap<String, String>,
 }
 
 /// The options of a drill that are the same for every group of collections.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnMappingOptions, ForeignFileOptions, Reading};
+use crate::commands::inventory::Shrinkage;
 use crate::commands::inventory::points::TenantSources;
-use crate::commands::inventory::{OlderCopy, Shrinkage};
 use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
 use crate::commands::session::subset::Subset;
@@ -79,9 +79,9 @@ pub struct RestoreOptions {
     /// archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded_by: Option<String>,
-    /// Set if the archive, or the holder of a tenant that is replaced, stands in for a lost one without the user's choice.
-    #[serde(skip)]
-    pub(crate) older_copy: Option<OlderCopy>,
+    /// If the archive may be that of another cluster with the same name, a text that names the archives of both.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) doubtful_source: Option<String>,
     /// True if the destination of the archive has a later usable backup of its collection.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_later_backup: bool,
@@ -158,7 +158,7 @@ impl RestoreOptions {
             columns: ColumnMappingOptions::default(),
             moved_aliases: Vec::new(),
             superseded_by: None,
-            older_copy: None,
+            doubtful_source: None,
             has_later_backup: false,
             backups_at: None,
             backup_label: None,
@@ -182,6 +182,7 @@ impl RestoreOptions {
             columns: self.columns.clone(),
             selected: self.subset.properties.clone(),
             patched: patch.and_then(|patch| patch.get("properties")).cloned(),
+            marks_empty_cells: self.merge,
         }
     }
 }

@@ -92,12 +92,17 @@ pub(super) async fn earlier_outcome_if_unchanged(
         note_uncompared_tenants(session, &planned.target.name, *unread);
         add_comparison_to_outcome(session, found, state, &mut outcome)?;
     }
+    let mut has_stand_in = false;
+    for planned in group {
+        has_stand_in |= planned.request.warn_if_stand_in(session);
+    }
     if Box::pin(warn_of_missing_tenants(
         session,
         &Vec::from_iter(group.iter().filter(lacks_tenants)),
         &|_| false,
     ))
     .await?
+        || has_stand_in
         || group.iter().any(|it| it.recorded_difference.is_some())
     {
         outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
@@ -284,10 +289,13 @@ async fn compare_finished_target(
         // The job itself has compared the tenants that are inactive now.
         unread = leave_out_inactive_tenants(session, planned, &mut selection).await?;
     }
+    let foreign = RecordedJob::of(state).first_foreign_object(target.name.as_str())?;
+    let may_have_kept = allowed.kept || foreign.is_some();
     let part = RestoredPart {
         rejected,
-        merged: allowed.extra,
-        is_kept: &|_, _, _| allowed.kept,
+        protected: planned.protected_parts()?,
+        merged: allowed.extra || foreign.is_some(),
+        is_kept: &|_, _, _| may_have_kept,
         ended: allowed.changed_since,
         ..planned.archive_part_for_comparison(selection)
     };

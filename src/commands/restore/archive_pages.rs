@@ -2,6 +2,7 @@
 
 use crate::archive::ArchiveSource;
 use crate::commands::listing::pages::Pages;
+use crate::job::Bounds;
 use crate::pipe::{Budget, Source};
 use crate::retry::Policy;
 
@@ -12,5 +13,14 @@ pub(super) fn archive_pages<'a>(
     policy: &Policy,
     source: &'a ArchiveSource,
 ) -> Pages<&'a ArchiveSource> {
-    Pages::new(policy, "read the archive", source, source.lanes(), PAGE)
+    archive_pages_within(policy, source, source.lanes())
+}
+
+/// A reader of the pages in these `ranges` of `source`.
+pub(super) fn archive_pages_within<'a>(
+    policy: &Policy,
+    source: &'a ArchiveSource,
+    ranges: Vec<Bounds>,
+) -> Pages<&'a ArchiveSource> {
+    Pages::new(policy, "read the archive", source, ranges, PAGE)
 }

@@ -229,6 +229,7 @@ impl ArchivePlan {
             name: &target.name,
             rejected: BTreeSet::new(),
             merged: false,
+            protected: Arc::default(),
             is_kept: &|_, _, _| false,
             ended: None,
         }

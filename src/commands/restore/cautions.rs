@@ -14,36 +14,46 @@ impl ArchivePlan {
     pub(super) async fn add_cautions(&mut self, session: &Session) -> Result<()> {
         let mut lacking = Vec::new();
         self.target.cautions = self.find_cautions(session, &mut lacking).await?;
-        let absent = self.find_absent_columns(session).await?;
-        if !absent.is_empty() && self.target.collection_may_hold_objects(session).await? {
-            let caution = self.absent_columns_caution(&absent);
-            self.target.cautions.extend(caution);
-            self.target.absent_columns = absent;
+        let protected = self.protected_parts()?;
+        if !protected.is_empty() {
+            self.find_unstated_parts(session).await?;
         }
-        self.target.add_overwrite_cautions(session, lacking).await
+        self.target
+            .add_overwrite_cautions(session, &protected, lacking)
+            .await
     }
 
-    /// The columns that another program's file lacks, and that this merge must not erase. Empty for a file whose objects
-    /// the job is going to report as faulty.
-    async fn find_absent_columns(&self, session: &Session) -> Result<AbsentColumns> {
+    /// Notes in the plan of the target what another program's file says nothing about, and warns of its absent columns.
+    /// Notes nothing for a file whose objects the job is going to report as faulty.
+    async fn find_unstated_parts(&mut self, session: &Session) -> Result<()> {
+        if self.archive.is_ours() || !self.request.restores_objects(&self.archive) {
+            return Ok(());
+        }
         let there = self.target.schema_to_merge_into();
-        if there.is_none() || !self.request.protects_absent_columns(&self.archive) {
-            return Ok(AbsentColumns::default());
-        }
         let precheck = self.new_precheck(session);
-        match precheck.summarise_objects(there).await {
-            Ok(contents) => precheck.absent_columns(contents, there),
+        let contents = match precheck.summarise_objects(there).await {
+            Ok(contents) => contents,
             Err(error) if matches!(error.kind(), Kind::Incompatible | Kind::Difference) => {
-                Ok(AbsentColumns::default())
+                return Ok(());
             }
-            Err(error) => Err(error.of_member(self.target.member)),
+            Err(error) => return Err(error.of_member(self.target.member)),
+        };
+        let unstated = precheck.unstated_parts(contents, there)?;
+        let absent = precheck.absent_columns(contents, there)?;
+
+        if !unstated.is_empty() && self.target.collection_may_hold_objects(session).await? {
+            let caution = self.absent_columns_caution(&absent);
+            self.target.cautions.extend(caution);
+            self.target.absent_columns = unstated;
         }
+        Ok(())
     }
 
     /// The warning that names the `absent` columns. A document with a schema gets none for its properties alone, because
     /// it leaves out those that were empty in its collection.
     fn absent_columns_caution(&self, absent: &AbsentColumns) -> Option<Caution> {
-        if absent.vectors.is_empty() && !self.archive.foreign()?.lacks_definition {
+        let has_schema = !self.archive.foreign()?.lacks_definition;
+        if absent.is_empty() || absent.vectors.is_empty() && has_schema {
             return None;
         }
         let text = format!(
@@ -56,7 +66,7 @@ impl ArchivePlan {
     }
 
     /// The warnings that the plan shows about this restore. Also adds to `lacking` each vector of the target that some
-    /// archived objects lack and that the job may erase, with the number of those objects.
+    /// archived objects lack, with the number of those objects.
     async fn find_cautions(
         &self,
         session: &Session,
@@ -114,15 +124,15 @@ impl ArchivePlan {
         let Ok(contents) = precheck.summarise_objects(there).await else {
             return Ok(all);
         };
-        let protected = precheck.protected_columns(contents, there)?;
         for (vector, missing) in precheck.missing_vector_counts(contents, there)? {
-            if !protected.vectors.contains(&vector) {
+            // A merge of selected properties keeps a vector that the whole archive lacks, even with `--force-schema`.
+            if !rules.is_narrowed || missing != contents.count {
                 lacking.push((vector, counted(missing, "object")));
             }
         }
 
         if let Some(mut expired) = rules.expired_objects_warning(contents.expired) {
-            let absent = precheck.absent_columns(contents, there)?;
+            let absent = precheck.unstated_parts(contents, there)?;
             if !absent.is_empty() {
                 expired.text += &format!(
                     "; with that flag, overwritten objects lose their {}, unless the file has all \

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use crate::archive::{Archive, ArchiveSource, Selection};
+use crate::archive::{Archive, ArchiveSource, Selection, Trailer};
 use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::compare::diff::{self, Change, Comparison, Difference, RestoredPart};
 use crate::commands::compare::verify::stage::{self, Verification};
@@ -26,7 +26,7 @@ use crate::commands::restore::precheck::{Precheck, SelectedPart, contents};
 use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_objects_list_path};
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::format::Shape;
+use crate::format::{ProtectedParts, Shape};
 use crate::job;
 use crate::journal::StageProgress;
 use crate::model::{Definition, Key, Renames, Tenant};
@@ -170,10 +170,7 @@ impl CollectionRestore<'_> {
         let taken = facts.selected_archive_part()?;
         let mut hasher =
             archived_object_hasher(&target.definition, &target.renames, &taken.selection)?;
-        // A resumed job may have got `--force-schema`, which does not apply to a merge of selected properties.
-        if target.rules.is_narrowed || !target.rules.force_schema {
-            hasher.protected = taken.protected.clone();
-        }
+        hasher.protected = self.protected_parts(facts)?;
         let equal = equal_objects_list_path(&target.folder, self.number, &self.archive)?;
         // If an id occurs more than once, `--replace` has compared its first object, but the job writes the last one.
         // So the list of equal objects cannot be used then.
@@ -187,10 +184,19 @@ impl CollectionRestore<'_> {
             hasher,
             is_stored_as_read: self.archive.is_ours() && self.request.reshape.is_empty(),
             has_repeated_ids: taken.repeated > 0,
+            is_edited: self.archive.trailer().is_some_and(Trailer::is_edited),
             updated_until: OVERWRITE_UNTIL
                 .of_member(self.number)
                 .of(&*target.folder.cached_state()?)?,
         })
+    }
+
+    /// The parts of existing objects that the job erases only if the archive says that they are empty. They are not
+    /// recorded, because a resumed job may have got `--force-schema`.
+    fn protected_parts(&self, facts: &MemberFacts) -> Result<Arc<ProtectedParts>> {
+        let made = &facts.result_of_create_stage()?.definition;
+        let left_out = &facts.selected_archive_part()?.selection.left_out;
+        self.request.protected_parts(&self.archive, made, left_out)
     }
 
     /// The tenants that the restore of the part `taken` changes. With `--replace`, these include the tenants without
@@ -353,9 +359,10 @@ impl CollectionRestore<'_> {
             renames: target.renames.clone(),
             name: &self.target.name,
             rejected,
-            merged: self.request.merge,
+            merged: self.request.merge || target.has_foreign_objects()?,
             is_kept: &|key, times, in_source| kept.contains(key, times, in_source),
             ended: None,
+            protected: self.protected_parts(facts)?,
         };
         let compared =
             diff::verify_restore_activating_tenants(self.session, part, to_activate, progress)

@@ -58,7 +58,11 @@ pub(crate) fn apply_use_archive_flag(
     let archives = all.iter_mut().map(|it| &mut it.archive).collect();
     substitute_user_chosen_archives(session, archives, replacements)?;
     for request in all.iter_mut() {
-        request.is_restore_point |= replacements.contains(&request.archive);
+        if replacements.contains(&request.archive) {
+            request.is_restore_point = true;
+            request.superseded_by = None;
+            request.doubtful_source = None;
+        }
     }
     let folder = session.state.open_job(id)?;
     let job = folder.state()?;
@@ -115,7 +119,6 @@ impl RestoreOperation<'_> {
             if RecordedJob::of(&folder.state()?).shares_intact_archives_with(wanted)
                 && (is_own || session.lock_unfinished_job(wanted)?.is_none())
             {
-                self.refuse_replacing_with_older_copy()?;
                 let archives: Vec<&Path> = self
                     .requests
                     .iter()

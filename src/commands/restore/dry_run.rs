@@ -114,6 +114,7 @@ async fn count_conflicts(
     };
     let part = RestoredPart {
         merged: true,
+        protected: planned.protected_parts()?,
         ..planned.archive_part_for_comparison(taken.into_compared_selection())
     };
     let comparison = diff::verify_restore(&quiet, part);

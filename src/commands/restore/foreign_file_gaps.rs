@@ -1,5 +1,7 @@
 //! Finds what a file of another program lacks: properties that a merge would erase, and columns that only its path has.
 
+use std::path::Path;
+
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::collection_restore::archived_object_hasher;
 use crate::commands::session::Session;
@@ -75,7 +77,9 @@ pub(super) async fn refuse_loss_of_columns(session: &Session, planned: &ArchiveP
     if planned.request.retry.is_some() {
         return Ok(());
     }
-    let hasher = archived_object_hasher(&target.fitted.definition, &target.renames, &selection)?;
+    let definition = &target.fitted.definition;
+    let mut hasher = archived_object_hasher(definition, &target.renames, &selection)?;
+    hasher.protected = planned.protected_parts()?;
     let source = planned.archive.source().only(selection);
     target
         .check_merge_keeps_absent_columns(session, there, source, &contents.tenants, hasher)
@@ -88,22 +92,21 @@ pub(super) fn partition_column_warnings(planned: &ArchivePlan) -> Vec<String> {
     let Some(columns) = planned.archive.columns().filter(|it| !it.lines.is_empty()) else {
         return Vec::new();
     };
-    let names = planned
-        .request
-        .archive
-        .iter()
-        .rev()
-        .filter_map(|name| name.to_str());
-    let pairs = names
-        .enumerate()
-        .map(|(at, name)| (at, name.split_once('=')));
-    // The last part of the path may be the name of a file, so it need not have the form `column=value`.
-    let pairs = pairs.filter(|(at, pair)| *at > 0 || pair.is_some());
-    pairs
-        .map_while(|(_, pair)| pair)
+    partitions_in(&planned.request.archive)
         .filter(|(column, _)| !columns.properties.contains(&stored_name(column)))
         .map(|(column, value)| {
             format!("`{column}={value}` in the path is not restored; to keep `{column}`, export the table with its partition columns in the files")
         })
         .collect()
+}
+
+/// The columns and values of the names such as `year=2024` at the end of `path`, from the last name upwards.
+pub(super) fn partitions_in(path: &Path) -> impl Iterator<Item = (&str, &str)> {
+    let names = path.iter().rev().filter_map(|name| name.to_str());
+    let pairs = names
+        .enumerate()
+        .map(|(at, name)| (at, name.split_once('=')));
+    // The last part of the path may be the name of a file, so it need not have the form `column=value`.
+    let pairs = pairs.filter(|(at, pair)| *at > 0 || pair.is_some());
+    pairs.map_while(|(_, pair)| pair)
 }

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use jiff::Timestamp;
+
 use super::earlier_options::EarlierRestore;
 use super::group::Group;
 use super::left_alone::ExistingTenants;
@@ -18,7 +20,7 @@ use crate::commands::inventory::points::{
     Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
 };
 use crate::commands::inventory::related::SharedDestinations;
-use crate::commands::inventory::{DestinationContents, OlderCopy, left_out_tenant_names};
+use crate::commands::inventory::{DestinationContents, left_out_tenant_names};
 use crate::commands::live::lookup::absolute_path;
 use crate::commands::receiver::{VectorModelChange, vector_names};
 use crate::commands::recorded::RecordedJob;
@@ -26,7 +28,7 @@ use crate::commands::request::RestoreOptions;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
-use crate::job::Member;
+use crate::job::{ConflictPolicy, Member};
 use crate::journal::{JobFolder, State};
 use crate::model::{Definition, PropertyType, Tenant, matches_glob, stored_name};
 use crate::weaviate::Collection;
@@ -37,8 +39,44 @@ struct Holders {
     sources: TenantSources,
     /// The tenants that are read from each holder.
     parts: Vec<TenantsSuppliedByArchive>,
-    /// The first tenant that `--replace` would take from a stand-in for its holder.
-    older_copy: Option<OlderCopy>,
+    /// The first existing tenant that would be overwritten from a stand-in for its holder.
+    older_copy: Option<OlderTenantCopy>,
+}
+
+/// An older copy of a tenant, which a restore takes because the holder of its last copy is damaged or missing.
+struct OlderTenantCopy {
+    tenant: String,
+    /// A phrase that names the holder, and says what has become of it.
+    why: String,
+    /// The value of `--at` with which the user chooses the older copy.
+    time: Option<Timestamp>,
+}
+
+impl OlderTenantCopy {
+    /// The error that keeps `--replace`, or a merge that overwrites, from taking this copy. The server may have the only
+    /// copy of what was written since.
+    fn refusal(&self, is_replace: bool) -> Error {
+        let OlderTenantCopy { tenant, why, time } = self;
+        let (act, otherwise) = if is_replace {
+            (
+                "replaced",
+                "delete none, use --merge with --on-conflict skip instead of --replace",
+            )
+        } else {
+            ("overwritten", "overwrite none, pass --on-conflict skip")
+        };
+        let mut hint = format!("to add the objects of that copy and {otherwise}");
+        if let Some(time) = time {
+            hint +=
+                &format!("; to go back to that copy all the same, choose it with `--at {time}`");
+        }
+        let message = format!(
+            "tenant `{tenant}` would be {act} with an older copy and lose its later changes, because {why}"
+        );
+        Error::new(Kind::Incompatible, message)
+            .with_kept("nothing was changed")
+            .with_hint(hint)
+    }
 }
 
 /// The search for the holders of one archive of a job.
@@ -48,7 +86,7 @@ struct PendingHolderSearch {
     archive: Archive,
     wanted: BTreeSet<String>,
     existing: ExistingTenants,
-    /// The wanted tenants that the server has, and that `--replace` would make equal to their holders.
+    /// The wanted tenants that the server has, and whose objects those of their holders may overwrite.
     replaced: BTreeSet<String>,
     check: HolderCheck,
 }
@@ -133,12 +171,10 @@ impl RestoreOperation<'_> {
             );
         }
 
-        for (member, holders) in &mut found {
-            if let Some(older) = holders.as_mut().and_then(|it| it.older_copy.take()) {
-                self.requests[*member].older_copy.get_or_insert(older);
-            }
+        let mut all = found.iter().flat_map(|(_, holders)| holders);
+        if let Some(older) = all.find_map(|it| it.older_copy.as_ref()) {
+            return Err(older.refusal(self.requests.iter().any(|it| it.replace)));
         }
-        self.refuse_replacing_with_older_copy()?;
 
         if found.is_empty() {
             return Ok(());
@@ -157,33 +193,6 @@ impl RestoreOperation<'_> {
         }
         self.group.parts = Group::open_archives(self.session, &self.requests)?.parts;
         Ok(())
-    }
-
-    /// Fails if `--replace` would take an older copy in place of a damaged or missing one. The server may have the only
-    /// copy of what was written since.
-    pub(super) fn refuse_replacing_with_older_copy(&self) -> Result<()> {
-        let mut replacing = self.requests.iter().filter(|it| it.replace);
-        let older = replacing.find_map(|it| it.older_copy.as_ref());
-        let Some(OlderCopy {
-            subject,
-            why,
-            choice,
-        }) = older
-        else {
-            return Ok(());
-        };
-        let mut hint =
-            "to add the objects of that copy and delete none, use --merge with --on-conflict skip instead of --replace"
-                .to_owned();
-        if let Some(choice) = choice {
-            hint += &format!("; to go back to that copy all the same, choose it with `{choice}`");
-        }
-        let message = format!(
-            "{subject} would be replaced with an older copy and lose its later changes, because {why}"
-        );
-        Err(Error::new(Kind::Incompatible, message)
-            .with_kept("nothing was changed")
-            .with_hint(hint))
     }
 
     /// The holders that are recorded for the collection `member` by the `continued` job, or by the job whose rejects
@@ -287,7 +296,13 @@ impl RestoreOperation<'_> {
                 self.client.address().clone_into(&mut existing.address);
             }
 
-            if request.replace && !earlier.is_some_and(Earlier::blocks_new_command) {
+            let overwrites = request.replace
+                || matches!(
+                    request.on_conflict,
+                    ConflictPolicy::Overwrite | ConflictPolicy::Newer
+                );
+            if overwrites && !wanted.is_empty() && !earlier.is_some_and(Earlier::blocks_new_command)
+            {
                 let present = server.fetch_selected_tenant_states(name, &wanted).await?;
                 replaced.extend(present.into_iter().map(|it| it.name));
             }
@@ -406,7 +421,7 @@ fn first_older_copy(
     stock: &DestinationContents,
     sources: &TenantSources,
     replaced: &BTreeSet<String>,
-) -> Option<OlderCopy> {
+) -> Option<OlderTenantCopy> {
     let (tenant, why) = sources.gaps.iter().find_map(|gap| match &gap.cause {
         GapCause::Outdated(why) => {
             Some((gap.tenants.iter().find(|it| replaced.contains(*it))?, why))
@@ -422,11 +437,10 @@ fn first_older_copy(
         let mut all = holdings.archives.iter();
         all.position(|it| it.entry.file == older.file)
     });
-    let time = place.and_then(|at| holdings.time_that_selects_archive(at));
-    Some(OlderCopy {
-        subject: format!("tenant `{tenant}`"),
+    Some(OlderTenantCopy {
+        tenant: tenant.clone(),
         why: why.clone(),
-        choice: time.map(|it| format!("--at {it}")),
+        time: place.and_then(|at| holdings.time_that_selects_archive(at)),
     })
 }
 

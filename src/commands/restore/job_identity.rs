@@ -206,7 +206,7 @@ pub(super) fn build_restore_job_identity(
         // These options follow from the choice of the archives; the user has not asked for them.
         moved_aliases: _,
         superseded_by: _,
-        older_copy: _,
+        doubtful_source: _,
         has_later_backup: _,
         backups_at: _,
         backup_label: _,

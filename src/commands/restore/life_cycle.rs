@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
+use super::ambiguous_files::refuse_ambiguous_file;
 use super::collection_restore::CollectionRestore;
 use super::facts::{MemberFacts, RestoreFacts};
 use super::plan::plan;
@@ -110,6 +111,7 @@ impl Operation for RestoreOperation<'_> {
         let places = OpenStorageCache::default();
         for planned in &mut group {
             planned.warn_of_recorded_difference(self.session, &places);
+            refuse_ambiguous_file(self.session, planned, earlier)?;
         }
         group
             .iter()

@@ -128,11 +128,7 @@ impl CollectionRestore<'_> {
             return Ok(Verdict::Complete);
         }
 
-        let lost = self.request.superseded_by.as_ref();
-        notes.extend(
-            lost.map(|why| format!("what a later backup has saved is not restored, because {why}")),
-        );
-        let mut is_complete = not_searched.is_empty() && lost.is_none();
+        let mut is_complete = not_searched.is_empty();
         if let Some(sources) = &self.request.tenant_sources {
             notes.extend(
                 sources

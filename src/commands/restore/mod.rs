@@ -5,6 +5,7 @@
 //! has the job's stages.
 
 mod already_done;
+mod ambiguous_files;
 mod archive_pages;
 mod archive_plan;
 mod awaited_tenants;
@@ -36,6 +37,7 @@ mod replacement_checks;
 mod report;
 mod retry;
 mod searchable;
+mod stand_ins;
 mod switch;
 mod target_name;
 mod tenant_marks;

@@ -67,7 +67,9 @@ impl CommonRestoreOptions<'_> {
                     let moved = chosen.moved_aliases.get(&request.archive);
                     request.moved_aliases = moved.cloned().unwrap_or_default();
                     request.superseded_by = chosen.superseded.get(&request.archive).cloned();
-                    request.older_copy = chosen.older_copies.get(&request.archive).cloned();
+                    request.doubtful_source =
+                        chosen.doubtful_sources.get(&request.archive).cloned();
+                    request.record_stand_in(&chosen.stand_ins);
                     request.has_later_backup = chosen.outdated.contains(&request.archive);
                     request.is_restore_point = chosen.points.contains(&request.archive);
                     archived.push(name);

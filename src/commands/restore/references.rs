@@ -5,10 +5,11 @@
 
 use crate::archive::ArchiveSource;
 use crate::commands::receiver::{FirstPassOutcome, SecondPassMember};
+use crate::commands::restore::archive_pages::archive_pages_within;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::error::Result;
-use crate::job::{Bounds, Cursor, Intent, Job, Lane, Pass, Written};
+use crate::job::{Bounds, Cursor, Intent, Job, Lane, Pass, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Budget, Page, Source};
 
@@ -46,6 +47,36 @@ impl CollectionRestore<'_> {
             }),
             overwrites: self.target.rules.may_overwrite_existing(),
         })
+    }
+
+    /// Lists the foreign objects that the first pass has kept again, from its receipts, so that `--verify` excuses them.
+    /// A checkpoint has the receipts of other processes, but not their lists.
+    pub(super) async fn recover_kept_keys(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+        let may_be_lost = self.target.is_resumed && self.session.state.checkpoint().is_some();
+        if !(may_be_lost && self.target.has_foreign_objects()? && self.is_to_be_verified()?) {
+            return Ok(());
+        }
+        let policy = self.session.context().policy;
+        let source = self.archive.source().only(self.archive_selection(facts)?);
+        for lane in &job.lanes {
+            let has_kept = |it: &Receipt| it.lane == lane.id && it.conflicts.kept > 0;
+            if lane.member != self.number || !job.receipts.iter().any(has_kept) {
+                continue;
+            }
+            let written = WrittenLane::from_receipts(job, lane);
+            let mut pages = archive_pages_within(&policy, &source, vec![lane.bounds.clone()]);
+            let mut position = 0;
+            while let Some(page) = pages.next().await? {
+                self.session.stop.check()?;
+                let mut left = Vec::new();
+                for key in page.keys {
+                    left.extend((!written.has_written_position(position)).then_some(key));
+                    position += 1;
+                }
+                self.target.record_left_unwritten(&left)?;
+            }
+        }
+        Ok(())
     }
 }
 

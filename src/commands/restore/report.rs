@@ -114,42 +114,50 @@ impl CollectionRestore<'_> {
                 .judge_deleted_tenants_and_verification(self.is_to_be_verified()?, notes)?,
         );
         notes.extend(self.target.respelling_advice(facts)?);
-        notes.extend(self.advice_on_differences(facts));
+        notes.extend(self.advice_on_differences(facts)?);
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
 
         let overall = verdict
-            .max(self.verdict_on_recorded_difference(notes))
+            .max(self.verdict_on_flaws_of_archive(notes))
+            .max(self.request.verdict_on_stand_in(notes))
             .max(self.verdict_on_inactive_tenants(group, notes)?)
             .max(verdict_on_shrunken_tenants(&facts.dwindled, notes));
         self.record_object_completeness(verdict, overall)?;
         Ok(overall)
     }
 
-    /// The verdict on an archive that differed from its source, which no further restore of it can repair. Says so in
-    /// `notes`.
-    fn verdict_on_recorded_difference(&self, notes: &mut Vec<String>) -> Verdict {
-        let Some(difference) = &self.recorded_difference else {
+    /// The verdict on an archive that differed from its source, or that may lack objects of other replicas. No further
+    /// restore of it can repair that. Says so in `notes`.
+    fn verdict_on_flaws_of_archive(&self, notes: &mut Vec<String>) -> Verdict {
+        let mut flaws = Vec::from_iter(self.recorded_difference.clone());
+        // An empty archive counts too, because the replica may have missed every object.
+        if self.request.retry.is_none() && !self.request.skip_data {
+            flaws.extend(self.archive.unmeasured_replicas_reason().map(str::to_owned));
+        }
+        if flaws.is_empty() {
             return Verdict::Complete;
-        };
-        notes.push(difference.clone());
+        }
+        notes.append(&mut flaws);
         Verdict::Incomplete
     }
 
     /// What the user can do if `--verify` has found differences.
-    fn advice_on_differences(&self, facts: &MemberFacts) -> Option<String> {
-        let found = facts.shared.verification.as_ref()?;
+    fn advice_on_differences(&self, facts: &MemberFacts) -> Result<Option<String>> {
+        let Some(found) = &facts.shared.verification else {
+            return Ok(None);
+        };
         let step = if self.request.switch_alias.is_some() {
             "restore it under another --name"
-        } else if self.target.rules.may_keep_existing() {
+        } else if self.target.may_keep_objects()? {
             &format!("restore {REWRITE_BY_IDS}")
         } else if self.request.merge {
             "repeat the restore"
         } else {
             "repeat the restore with --merge, which overwrites the objects that differ"
         };
-        (found.verdict == Verdict::Different).then(|| {
+        Ok((found.verdict == Verdict::Different).then(|| {
             format!("check whether an application has made these changes; if the archive is right, {step}")
-        })
+        }))
     }
 
     /// Notes in the state of an incomplete merge or `--all` job whether the objects of this collection are complete. A
@@ -316,7 +324,7 @@ impl CollectionRestore<'_> {
         let retry = PrintedCommand::of(Verb::RetryRejects, self.target.folder.id());
         if !has_deleted
             && may_lack_references
-            && self.target.rules.may_keep_existing()
+            && self.target.may_keep_objects()?
             && self.request.retry.is_none()
             && self.has_references()
         {

@@ -19,6 +19,7 @@ use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
 use crate::model::{Key, Tenant};
 use crate::pipe::Sink;
+use crate::sync::erased;
 use crate::weaviate::TrainableQuantizers;
 
 /// The name of the note that holds how many objects the target had when an attempt last looked for missing objects.
@@ -95,6 +96,7 @@ impl CollectionRestore<'_> {
         if !self.has_objects() || self.target.has_run_search_stage() {
             return Ok(());
         }
+        erased(self.recover_kept_keys(job, facts)).await?;
         let target = &self.target;
         target
             .inactive

@@ -447,8 +447,8 @@ pub(super) fn describe_possible_vector_cost(planned: &ArchivePlan) -> Result<Opt
         .describe_computed_vectors("would compute", objects)
 }
 
-/// Warns again of each archive that an earlier job has restored although it differed from its source, and makes its
-/// verdict incomplete, as that job did.
+/// Warns again of each archive that an earlier job has restored although it differed from its source, or may lack
+/// objects of other replicas. Makes its verdict incomplete, as that job did.
 fn repeat_recorded_differences(
     session: &Session,
     group: &mut [ArchivePlan],
@@ -460,6 +460,13 @@ fn repeat_recorded_differences(
             continue;
         };
         planned.warn_of_recorded_difference(session, &places);
+        let unmeasured = planned.archive.unmeasured_replicas_reason();
+        if !planned.request.skip_data
+            && let Some(reason) = unmeasured
+        {
+            session.warn(&format!("`{}`: {reason}", planned.target.name));
+            *verdict = Some(Verdict::Incomplete);
+        }
         if planned.recorded_difference.is_some() {
             *verdict = Some(Verdict::Incomplete);
         }

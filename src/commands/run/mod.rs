@@ -16,6 +16,7 @@ pub(super) mod released_runs;
 pub(super) mod repeated_restore;
 mod results;
 mod retention;
+pub(crate) mod unlisted_collections;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -110,7 +111,7 @@ impl Caller {
             let ran = async {
                 if session.state.checkpoint().is_some() {
                     request.refuse_checkpoint_conflicts()?;
-                    checkpoint::protect_checkpoint_like_archives(&session, request)?;
+                    checkpoint::protect_checkpoint_like_archives(&driver)?;
                 }
                 match &request.partition {
                     Some(_) if session.is_dry_run => {
@@ -425,7 +426,7 @@ impl Caller {
                     }
                     if is_last
                         || outcomes.is_interrupted()
-                        || request.limits.fail_fast && outcomes.exit_code() != 0
+                        || request.limits.fail_fast && outcomes.has_failure(new)
                     {
                         waiting.clear();
                     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::{PrunePlan, PrunedArchives};
 use crate::commands::recorded::is_resumable_exit_code;
 use crate::commands::request::LeftOut;
@@ -10,7 +11,7 @@ use crate::commands::session::Outcome;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
-use crate::job::JobId;
+use crate::job::{JobId, Verdict};
 
 /// The results and errors of all jobs of a request. Only exit code 0 means that the whole request is done.
 #[derive(Debug, Default)]
@@ -129,6 +130,18 @@ impl Outcomes {
             let kept = format!("{}finished: {}", own.unwrap_or_default(), some_of(&names));
             self.error = Some((subject, error.with_kept(kept)));
         }
+    }
+
+    /// True if a job has failed, so that `--fail-fast` begins no other. A backup whose archive counts as complete in
+    /// `new` has not failed. On a server that cannot be measured, the later collections would never be saved otherwise.
+    pub(super) fn has_failure(&self, new: &NewArchives) -> bool {
+        let has_succeeded = |outcome: &Outcome| {
+            let archive = outcome.archive.as_ref();
+            outcome.exit_code == 0
+                || outcome.exit_code == Verdict::Incomplete.exit_code()
+                    && archive.is_some_and(|it| new.is_complete(it))
+        };
+        !self.failures.is_empty() || !self.finished().all(|(_, outcome)| has_succeeded(outcome))
     }
 
     /// True if the user has stopped the command.

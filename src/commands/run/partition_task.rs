@@ -12,7 +12,8 @@ use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint::{
     take_over_log, wait_for_previous_owner, with_lease_check,
 };
-use crate::commands::driver::partitioned::{PartitionedJobShares, whole_job_log_name};
+use crate::commands::driver::log_names::whole_job_log_name;
+use crate::commands::driver::partitioned::PartitionedJobShares;
 use crate::commands::inventory::format_to_minute;
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::recorded::notes::ARCHIVE;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use crate::catalog;
-use crate::commands::backup::put_beside_archive;
+use crate::commands::backup::{counts_as_complete_backup, put_beside_archive};
 use crate::commands::inventory::new_archives::NewArchives;
 use crate::commands::inventory::{PrunePlan, PruneRequest, Scope, plan_prune, prune, record};
 use crate::commands::proof::{IntactArchive, announce_check_from_start};
@@ -27,7 +27,10 @@ use crate::storage;
 pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Result<()> {
     let jobs = JobList::for_run(&session.state, &run.id)?;
     let mut counted = BTreeSet::new();
-    for job in run.members(&jobs).filter(|job| job.exit_code == Some(0)) {
+    for job in run
+        .members(&jobs)
+        .filter(|job| counts_as_complete_backup(job))
+    {
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {
             put_beside_archive(job, catalog::REPEATED.suffix, run.id.as_str().as_bytes())?;
@@ -36,8 +39,8 @@ pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Resul
     Ok(())
 }
 
-/// Prunes older archives by each backup's retention policy, in the groups of the new archives whose backups have ended
-/// with exit code 0.
+/// Prunes older archives by each backup's retention policy, in the groups of the new archives that count as
+/// complete.
 pub(super) async fn apply_retention(
     session: &Session,
     all: &[BackupOptions],
@@ -48,7 +51,10 @@ pub(super) async fn apply_retention(
     let mut proofs = Vec::new();
     for (name, outcome) in outcomes
         .finished()
-        .filter(|(_, outcome)| outcome.exit_code == 0)
+        .filter(|(_, outcome)| {
+            let archive = outcome.archive.as_ref();
+            outcome.exit_code == 0 || archive.is_some_and(|it| new.is_complete(it))
+        })
         .filter(|(_, outcome)| {
             !outcome
                 .archive

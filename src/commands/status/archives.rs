@@ -11,6 +11,7 @@ use super::StatusRequest;
 use super::context::StatusContext;
 use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
 use super::losses::keep_only_last_backup_advice;
+use super::lost_archives::mention_older_state;
 use crate::catalog::{CollectionChoice, DrillMark, Entry, Obstacle};
 use crate::commands::inventory::{CheckedCollection, Status};
 use crate::count::counted;
@@ -30,6 +31,12 @@ impl StatusContext<'_> {
         // Awaited tenants come first: their command adds all tenants at once, which may also undo the other losses.
         all.splice(..0, self.awaited_tenant_problems());
         keep_only_last_backup_advice(&mut all);
+        let has_losses = all.iter().any(|it| it.is_problem);
+        let lost = self.lost_newest_archives();
+        all.extend(
+            lost.iter()
+                .map(|it| self.lost_archive_finding(it, has_losses)),
+        );
         all.extend(self.loss_onset_notes());
         all.extend(self.vanished_tenants_note(&all));
 
@@ -45,6 +52,7 @@ impl StatusContext<'_> {
         let cold = self.cold_storage_problem();
         all.extend(cold.clone());
         all.extend(self.changed_aliases_note());
+        all.extend(self.shared_name_notes());
         all.extend(
             self.restorable_collections_findings(
                 &cold.map(|it| it.collections).unwrap_or_default(),
@@ -52,6 +60,7 @@ impl StatusContext<'_> {
         );
         all.extend(self.restore_forecast_findings());
         all.extend(self.due_tenant_findings());
+        mention_older_state(&mut all, &lost);
 
         let mut last: BTreeMap<&str, &DrillMark> = BTreeMap::new();
         for (name, it) in expected

@@ -26,8 +26,6 @@ pub(crate) struct BackupTrial {
     pub findings: Vec<Finding>,
     /// The error kind of the first check that has failed, which decides the exit code. `None` if no check has failed.
     pub failure: Option<Kind>,
-    /// True if the server has roles and the API key may read all of them, so that backups can include roles and users.
-    pub reads_access: bool,
 }
 
 impl BackupTrial {
@@ -105,7 +103,6 @@ impl BackupTrial {
         self.findings.extend(many_inactive_tenants_note(inactive));
 
         let rules = access::check_version_and_read_rules(session, &client).await;
-        self.reads_access = rules.is_ok();
         let roles = match rules {
             Ok(_) => Finding::good_news("roles", "can be backed up"),
             Err(error) => Finding::neutral_note("roles", format!("not backed up: {error}")),

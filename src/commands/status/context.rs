@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::StatusRequest;
+use super::finding::join_first_few_names;
 use super::job_history::JobHistory;
 use super::recovery::RestoreAllForecast;
 use super::server::ServerState;
@@ -127,6 +128,16 @@ impl<'a> StatusContext<'a> {
         let behind = self.server.and_then(|it| it.aliases.get(name));
         self.unfinished_targets
             .contains(behind.map_or(name, String::as_str))
+    }
+
+    /// The step that takes the collections with these `names` out of the backups and of `status`.
+    pub fn advice_to_exclude(&self, names: &[&str]) -> String {
+        let names = join_first_few_names(names);
+        if self.request.is_of_profile {
+            format!("add {names} to `exclude` in the profile")
+        } else {
+            format!("pass `--exclude` with {names} to this command and to the backups")
+        }
     }
 
     /// The `col backup` command that makes a verified backup of all selected collections.

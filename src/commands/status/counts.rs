@@ -2,30 +2,33 @@
 //!
 //! No tenant is activated, so an inactive one is taken to have the objects of its holder. Where the archives hide that
 //! number, only bounds are known. `catalog::PointSize` decides whether half is lost, as it does between two archives.
+//! The active tenants are also compared by themselves, in `active_tenants`.
 
 use std::collections::BTreeMap;
 
-use crate::catalog::{Halving, PointSize, TenantHash, is_half_or_more_lost};
+use super::active_tenants::ActiveTenants;
+use crate::catalog::{Halving, PointRecord, PointSize, TenantHash, is_half_or_more_lost};
 use crate::commands::inventory::DestinationContents;
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 
-/// The number of tenants whose objects are counted in one step. After each step, counting stops if the sum already
-/// rules out a loss.
+/// The number of tenants whose objects are counted in one step.
 const TENANTS_AT_ONCE: usize = 500;
 
 /// The activity status of each tenant of one collection, by the tenant's name.
 pub(super) type TenantStates = BTreeMap<String, TenantStatus>;
 
 /// How a collection on the server compares with its newest restore point.
-#[derive(Default)]
 pub(super) struct LiveCount {
-    /// The number of objects. With tenants it is `None` if counting stopped early because a loss was ruled out, or if
-    /// the archives hide the counts of inactive tenants.
+    /// The number of objects. With tenants it is `None` if the active ones alone have more than half of the restore
+    /// point, or if the archives hide the counts of inactive tenants.
     pub objects: Option<u64>,
-    /// The numbers before and after the loss, if the server lacks half of the restore point or more; otherwise `None`.
+    /// The numbers before and after the loss, if the server lacks half of the restore point or more, or if the loss of
+    /// the active tenants is a problem; otherwise `None`.
     pub halving: Option<Halving>,
+    /// `None` for a collection without tenants.
+    pub active: Option<ActiveTenants>,
 }
 
 /// Counts the objects of the collection `name` on the server, and compares the count with its newest restore point.
@@ -39,48 +42,66 @@ pub(super) async fn compare_count_with_archive(
     place: usize,
 ) -> Result<LiveCount> {
     let point = stock.holdings.point_size(place);
-    let size = match tenants {
-        None => Some(PointSize::exactly(client.count(name, &Tenant::NONE).await?)),
-        Some(tenants) => {
-            let active =
-                count_objects_in_active_tenants(client, name, tenants, point.at_most).await?;
-            active
-                .map(|it| add_inactive_tenant_estimate(it, tenants, stock, place))
-                .transpose()?
-        }
+    let Some(tenants) = tenants else {
+        let objects = client.count(name, &Tenant::NONE).await?;
+        return Ok(LiveCount {
+            objects: Some(objects),
+            halving: point.halving(&PointSize::exactly(objects)),
+            active: None,
+        });
     };
-    Ok(size.map_or_else(LiveCount::default, |size| LiveCount {
-        objects: size.exact(),
-        halving: point.halving(&size),
-    }))
+
+    let counts = count_active_tenants(client, name, tenants).await?;
+    let saved = last_saved_states(stock, place, counts.keys().copied())?;
+    let active = ActiveTenants::compare(&counts, &saved, point.at_most);
+
+    let sum = counts.values().copied().fold(0, u64::saturating_add);
+    let mut size = None;
+    if sum == 0 || is_half_or_more_lost(point.at_most, sum) {
+        let of_active = PointSize {
+            tenants: Some(tenants.len() as u64),
+            counted: Some((TenantHash::checksum(counts.into_keys()), sum)),
+            ..PointSize::exactly(sum)
+        };
+        size = Some(add_inactive_tenant_estimate(
+            of_active, tenants, stock, place,
+        )?);
+    }
+    Ok(LiveCount {
+        objects: size.and_then(|it| it.exact()),
+        halving: size.and_then(|it| point.halving(&it)).or(active.loss()),
+        active: Some(active),
+    })
 }
 
-/// Counts the objects in those of the `tenants` that are active. Stops and returns `None` as soon as the sum exceeds
-/// half of the `archived` number of objects, because that rules out a loss.
-async fn count_objects_in_active_tenants(
+/// Counts the objects in each of the `tenants` that is active.
+async fn count_active_tenants(
     client: &Client,
     name: &CollectionName,
     tenants: &TenantStates,
-    archived: u64,
-) -> Result<Option<PointSize>> {
+) -> Result<BTreeMap<TenantHash, u64>> {
     let active = tenants
         .iter()
         .filter(|(_, status)| **status == TenantStatus::Hot);
     let active = Vec::from_iter(active.map(|(tenant, _)| Tenant::named(tenant)));
-    let mut sum = 0_u64;
+    let mut all = BTreeMap::new();
     for some in active.chunks(TENANTS_AT_ONCE) {
         let counts = client.counts_of(name, some).await?;
-        sum = counts.into_iter().fold(sum, u64::saturating_add);
-        if sum > 0 && !is_half_or_more_lost(archived, sum) {
-            return Ok(None);
-        }
+        let hashes = some.iter().map(|it| TenantHash::from_name(it.as_str()));
+        all.extend(hashes.zip(counts));
     }
-    let hashes = active.iter().map(|it| TenantHash::from_name(it.as_str()));
-    Ok(Some(PointSize {
-        tenants: Some(tenants.len() as u64),
-        counted: Some((TenantHash::checksum(hashes), sum)),
-        ..PointSize::exactly(sum)
-    }))
+    Ok(all)
+}
+
+/// What the restore point of the archive at index `place` has of these `tenants`.
+pub(super) fn last_saved_states(
+    stock: &DestinationContents,
+    place: usize,
+    tenants: impl IntoIterator<Item = TenantHash>,
+) -> Result<PointRecord> {
+    let holdings = &stock.holdings;
+    let history = holdings.history_until(place);
+    holdings.last_saved_tenants(&history, tenants, &|at| stock.read_tenants_with_key(at))
 }
 
 /// Adds an estimate for the `tenants` that are not active to `size`: the number of objects that these tenants have in
@@ -96,9 +117,7 @@ fn add_inactive_tenant_estimate(
         .iter()
         .filter(|(_, status)| **status != TenantStatus::Hot);
     let inactive = inactive.map(|(tenant, _)| TenantHash::from_name(tenant));
-    let history = holdings.history_until(place);
-    let saved =
-        holdings.last_saved_tenants(&history, inactive, &|at| stock.read_tenants_with_key(at))?;
+    let saved = last_saved_states(stock, place, inactive)?;
     let counts = saved.tenants.values().map(|it| it.restored_objects());
     size.at_least = counts
         .clone()

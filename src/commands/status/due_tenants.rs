@@ -56,14 +56,6 @@ impl StatusContext<'_> {
             if !self.is_unfinished_job_target(name) {
                 own.extend(self.restore_mark_findings(newest));
             }
-            let lost = self
-                .overview
-                .and_then(|it| it.stock.describe_lost_later_archive(self.choice, chosen));
-            own.extend(lost.map(|why| {
-                let message =
-                    format!("a restore of `{name}` will exit with 3, because the later {why}");
-                Finding::problem("backups", message, self.due_tenants_backup_command())
-            }));
             findings.extend(own.into_iter().map(|it| it.with_collections(&[name])));
         }
         findings

@@ -106,6 +106,17 @@ impl Finding {
         Finding::problem(topic, error.to_string(), error.hint().unwrap_or(remedy))
     }
 
+    /// What kind of finding this is: `ok`, `note` or `problem`.
+    pub fn level(&self) -> &'static str {
+        if self.is_problem {
+            "problem"
+        } else if self.is_note {
+            "note"
+        } else {
+            "ok"
+        }
+    }
+
     /// Sets the remedy of a finding that is no problem.
     pub(super) fn with_remedy(mut self, remedy: impl Into<String>) -> Self {
         self.remedy = Some(remedy.into());

@@ -295,8 +295,8 @@ impl StatusContext<'_> {
     }
 
     /// The index of the archive from which the lost data of the collection `name` can be restored. `None` unless the
-    /// collection is gone, has lost half of its objects, or has lost tenants that it had in the backup run that made
-    /// the archive at index `beside`.
+    /// collection is gone, has lost half of its objects, has halved or emptied active tenants, or has lost tenants that it
+    /// had in the backup run that made the archive at index `beside`.
     fn archive_holding_lost_objects(&self, name: &str, beside: usize) -> Option<usize> {
         let chosen = self.choice.collections.get(name)?;
         let holdings = self.choice.holdings;
@@ -317,7 +317,11 @@ impl StatusContext<'_> {
             holdings.point_size(newest).exact().is_none()
                 && is_half_or_more_lost(read(same_run), read(newest))
         });
-        (may_be_halved || !self.vanished_archived_tenants(same_run).is_empty()).then_some(same_run)
+        let active = self.server?.active_tenants_of(name);
+        let has_lost = may_be_halved
+            || active.is_some_and(|it| it.have_lost_objects())
+            || !self.vanished_archived_tenants(same_run).is_empty();
+        has_lost.then_some(same_run)
     }
 
     /// The patch that each of the archives at the indexes `places` needs. One patch applies to all collections of a

@@ -10,18 +10,23 @@
 //! After `catalog` has chosen, `status` runs the restore's own checks on the archives, through `restore/forecast.rs`.
 
 mod access;
+mod active_tenant_notes;
+mod active_tenants;
+mod aliases;
 mod archives;
 mod backup_trial;
 mod context;
 mod counts;
 mod due_tenants;
 mod finding;
+mod forbidden;
 mod forced_schema;
 mod forecast;
 mod held_back;
 mod job_history;
 mod jobs;
 mod losses;
+mod lost_archives;
 mod lost_target;
 mod merge_command;
 mod mismatched_copies;
@@ -42,6 +47,7 @@ use jiff::Timestamp;
 use crate::catalog::{self, Choice, Holdings};
 use crate::commands::backup::check_destination_of_profile;
 use crate::commands::inventory::{Overview, is_within_max_age};
+use crate::commands::run::unlisted_collections::collections_last_seen;
 use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
 use crate::model::Selector;
@@ -241,6 +247,17 @@ impl BackupCheck<'_> {
                 .map(|(name, _)| *name)
                 .chain(request.selector.names.iter().map(String::as_str));
             server.read_aliases(client, names.collect()).await;
+            let seen = collections_last_seen(&choice, &request.selector);
+            if let Err(error) = server
+                .record_forbidden_collections(session, client, seen)
+                .await
+            {
+                all.push(Finding::problem_from_error(
+                    "server",
+                    &error,
+                    "read the log of the server",
+                ));
+            }
             if let Some(Overview { stock, .. }) = overview {
                 server.read_object_counts(client, stock, archived).await;
             }
@@ -269,7 +286,13 @@ impl BackupCheck<'_> {
         if let Some(server) = server {
             all.extend(server.unloaded_collection_problems(client, Some(&context)));
         }
-        all.extend(context.destination_findings());
+        all.extend(context.forbidden_collections_problem());
+        let findings = context.destination_findings();
+        let losses = Vec::from_iter(findings.iter().filter(|it| it.topic == "shrunk").cloned());
+        all.extend(findings);
+        all.extend(context.emptied_tenants_note(&losses));
+        all.extend(context.active_tenant_notes());
+        all.extend(context.vanished_aliases_note());
         all.extend(Box::pin(context.mismatched_copies_notes(session)).await);
         all.extend(context.vanished_access_findings(session, client).await);
         let unmatched = context.unmatched_patterns_problem(all);

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt as _, stream};
 
 use super::StatusRequest;
+use super::active_tenants::ActiveTenants;
 use super::counts::{LiveCount, TenantStates, compare_count_with_archive};
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::Halving;
@@ -22,7 +23,7 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed::{PrintedCommand, Verb};
-use crate::weaviate::Client;
+use crate::weaviate::{Client, TenantStatus};
 
 /// The greatest number of read-only shards that one suggested `curl` command sets to `READY`.
 const MAX_SHARDS_PER_COMMAND: usize = 20;
@@ -42,12 +43,19 @@ pub(super) struct ServerState {
     pub collections: BTreeSet<String>,
     /// The aliases on the server, each with the name of the collection that it points to.
     pub aliases: BTreeMap<String, String>,
+    /// True if `aliases` is the server's own list, and not the result of single lookups.
+    pub are_aliases_listed: bool,
     /// The number of objects on the server for each collection or alias that has an archive, or the error of counting
-    /// them. With tenants the number is `None` if counting stopped early because a loss was ruled out, or if the
-    /// objects of inactive tenants could not be estimated.
+    /// them. With tenants the number is `None` if the active ones alone have more than half of the restore point,
+    /// or if the objects of inactive tenants could not be estimated.
     pub counts: BTreeMap<String, Result<Option<u64>>>,
-    /// The collections or aliases that have lost half of their newest restore point or more, each with the numbers.
+    /// The collections or aliases that have lost half of their newest restore point or more, or whose active tenants
+    /// have a loss that is a problem, each with the numbers.
     pub halvings: BTreeMap<String, Halving>,
+    /// The comparison of the active tenants, for each multi-tenant collection whose objects `status` has counted.
+    active_tenants: BTreeMap<String, ActiveTenants>,
+    /// The archived collections that the server does not list, and that the key may not read.
+    pub forbidden: BTreeSet<String>,
     /// The collections that the server lists in its schema but has not loaded, each with the error that says so.
     pub unloaded: BTreeMap<String, Error>,
     /// The names of the cluster's nodes whose status is not `HEALTHY`. Empty if the API key may not list the nodes.
@@ -83,6 +91,8 @@ impl ServerState {
         Ok(ServerState {
             counts: BTreeMap::new(),
             halvings: BTreeMap::new(),
+            active_tenants: BTreeMap::new(),
+            forbidden: BTreeSet::new(),
             unloaded: BTreeMap::new(),
             tenants: BTreeMap::new(),
             schemas: names.iter().map(ToString::to_string).zip(all).collect(),
@@ -93,6 +103,7 @@ impl ServerState {
                 .map(ToString::to_string)
                 .collect(),
             aliases: BTreeMap::new(),
+            are_aliases_listed: false,
             unhealthy_nodes: nodes.into_iter().map(|(name, _)| name).collect(),
             read_only: policy
                 .run("list shards", || read_only::list_read_only_shards(client))
@@ -147,6 +158,31 @@ impl ServerState {
         *self.counts.get(name)?.as_ref().ok()?
     }
 
+    /// How the active tenants of the collection or alias `name` compare with its restore point, if they were counted.
+    pub fn active_tenants_of(&self, name: &str) -> Option<&ActiveTenants> {
+        self.active_tenants.get(self.resolve_alias(name))
+    }
+
+    /// True if the counted collection or alias `name` has a tenant that is not active.
+    pub fn has_inactive_tenants(&self, name: &str) -> bool {
+        let mut tenants = self
+            .tenants
+            .get(self.resolve_alias(name))
+            .into_iter()
+            .flatten();
+        tenants.any(|(_, status)| *status != TenantStatus::Hot)
+    }
+
+    /// True if an alias, or a reference property of one of the server's collections, leads to the collection `name`.
+    pub fn leads_to(&self, name: &str) -> bool {
+        let schemas = self
+            .collections
+            .iter()
+            .filter_map(|it| self.schemas.get(it));
+        let mut targets = schemas.flat_map(|it| it.referred_collections().unwrap_or_default());
+        self.aliases.values().any(|it| it == name) || targets.any(|it| it.as_str() == name)
+    }
+
     /// True if the server has a collection called `name`, or an alias of that name whose collection exists.
     pub fn has_collection_or_alias(&self, name: &str) -> bool {
         self.collections.contains(self.resolve_alias(name))
@@ -157,6 +193,7 @@ impl ServerState {
     pub async fn read_aliases(&mut self, client: &Client, names: Vec<&str>) {
         if let Ok(all) = client.all_aliases().await {
             self.aliases = all;
+            self.are_aliases_listed = true;
             return;
         }
         let unknown = names
@@ -196,6 +233,8 @@ impl ServerState {
         for ((name, _), found) in all.iter().zip(found) {
             let count = found.map(|(count, tenants)| {
                 let real = self.resolve_alias(name).to_owned();
+                self.active_tenants
+                    .extend(count.active.map(|it| (real.clone(), it)));
                 self.tenants.extend(tenants.map(|it| (real, it)));
                 self.halvings
                     .extend(count.halving.map(|it| ((*name).to_owned(), it)));

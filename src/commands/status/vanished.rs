@@ -1,18 +1,43 @@
-//! The note of `status` about tenants that one of the last two backups has seen, and that the server no longer has.
+//! The notes of `status` about tenants that one of the last two backups has seen, and that the server no longer has or
+//! that are empty now.
 //!
-//! Applications delete tenants routinely, so that is no problem unless half of the collection is gone. But whoever
+//! Applications delete and empty tenants routinely, so that alone is no problem. But whoever
 //! misses a customer should find the command that brings the tenant back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
+use super::counts::last_saved_states;
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::{CollectionChoice, TenantHash};
 use crate::commands::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
 use crate::count::counted;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
+/// How the server has lost the objects of a tenant.
+#[derive(Clone, Copy)]
+enum TenantLoss {
+    Vanished,
+    Emptied,
+}
+
 impl StatusContext<'_> {
+    /// The tenants that have objects in the restore point of the archive at index `place`, and that are active and empty
+    /// on the server. Empty if the archive cannot be read, or hides its counts.
+    fn emptied_archived_tenants(&self, place: usize) -> BTreeSet<TenantHash> {
+        let emptied = || {
+            let empty = &self
+                .server?
+                .active_tenants_of(self.collection_at(place))?
+                .empty;
+            let stock = &self.overview?.stock;
+            let saved = last_saved_states(stock, place, empty.iter().copied()).ok()?;
+            let had_objects = saved.tenants_where(|line| line.objects.is_some_and(|it| it > 0));
+            Some(had_objects.collect())
+        };
+        emptied().unwrap_or_default()
+    }
+
     /// The tenants that the restore point of the archive at index `place` holds, and that are missing from its
     /// collection on the server. Empty if the archive cannot be read; the forecast of the restore reports that archive.
     pub fn vanished_archived_tenants(&self, place: usize) -> BTreeSet<TenantHash> {
@@ -29,10 +54,14 @@ impl StatusContext<'_> {
         lacking().unwrap_or_default()
     }
 
-    /// The tenants that one of a collection's two newest usable archives lists and that the server no longer has,
+    /// The tenants that one of a collection's two newest usable archives lists and that have this `loss`,
     /// grouped by the newest archive that lists them. Awaited tenants are left out, because they are reported as a
     /// problem of their own.
-    fn vanished_tenants_of(&self, chosen: &CollectionChoice<'_>) -> Vec<AwaitedTenants> {
+    fn lost_tenants_of(
+        &self,
+        chosen: &CollectionChoice<'_>,
+        loss: TenantLoss,
+    ) -> Vec<AwaitedTenants> {
         let archives = &self.choice.holdings.archives;
         let awaited = self.overview.iter().flat_map(|it| &it.awaited);
         let awaited = awaited.filter(|it| archives[it.place].entry.collection == chosen.collection);
@@ -44,7 +73,10 @@ impl StatusContext<'_> {
             .filter(|at| archives[**at].is_usable_for_restore());
         let mut all = Vec::new();
         for &place in usable.take(2) {
-            let mut tenants = self.vanished_archived_tenants(place);
+            let mut tenants = match loss {
+                TenantLoss::Vanished => self.vanished_archived_tenants(place),
+                TenantLoss::Emptied => self.emptied_archived_tenants(place),
+            };
             tenants.retain(|it| known.insert(*it));
             all.extend((!tenants.is_empty()).then(|| AwaitedTenants {
                 place,
@@ -105,6 +137,15 @@ impl StatusContext<'_> {
     /// The note, if there is one, about the tenants that have vanished since the backup before the last one. Collections
     /// that one of the `problems` is about are left out.
     pub fn vanished_tenants_note(&self, problems: &[Finding]) -> Option<Finding> {
+        self.lost_tenants_note(problems, TenantLoss::Vanished)
+    }
+
+    /// Like [`Self::vanished_tenants_note`], for the tenants that were emptied.
+    pub fn emptied_tenants_note(&self, problems: &[Finding]) -> Option<Finding> {
+        self.lost_tenants_note(problems, TenantLoss::Emptied)
+    }
+
+    fn lost_tenants_note(&self, problems: &[Finding], loss: TenantLoss) -> Option<Finding> {
         let stock = &self.overview?.stock;
         let reported = BTreeSet::from_iter(
             problems
@@ -121,7 +162,7 @@ impl StatusContext<'_> {
         let mut vanished = Vec::from_iter(
             checked
                 .into_iter()
-                .flat_map(|it| self.vanished_tenants_of(it)),
+                .flat_map(|it| self.lost_tenants_of(it, loss)),
         );
         let all = BTreeSet::from_iter(vanished.iter().flat_map(|it| it.tenants.iter().copied()));
         let last_printed = *all.iter().take(MAX_PRINTED_TENANTS).next_back()?;
@@ -148,8 +189,13 @@ impl StatusContext<'_> {
         } else {
             "backup before the last"
         };
+        let verb = match loss {
+            TenantLoss::Vanished => "vanished",
+            TenantLoss::Emptied if all.len() == 1 => "was emptied",
+            TenantLoss::Emptied => "were emptied",
+        };
         let mut message = format!(
-            "{} of {} vanished since the {backup}",
+            "{} of {} {verb} since the {backup}",
             counted(all.len() as u64, "tenant"),
             join_first_few_names(&collections)
         );

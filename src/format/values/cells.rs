@@ -21,6 +21,9 @@ use crate::model::{CollectionName, DataType, PropertyType};
 const MISSING_VALUE_WORDS: [&str; 9] =
     ["", "null", "\\N", "none", "nan", "nat", "na", "n/a", "<na>"];
 
+/// The minus sign of typographers and of some locales.
+const MINUS_SIGN: char = '\u{2212}';
+
 /// The maximum nesting depth of a value that is converted. The server accepts no deeper values.
 const MAX_DEPTH: u8 = 128;
 
@@ -239,7 +242,20 @@ impl ValueConversion {
                 {
                     return Ok("null".to_owned());
                 }
-                self.parse_as_property(text.trim(), property)
+                let text = text.trim();
+                // The numbers of Parquet, such as decimals, have a type that says what their point means.
+                let is_text_cell = self.origin.is_table() && json.starts_with(['"', '{']);
+                if is_text_cell
+                    && property.data_type == DataType::Int
+                    && may_have_thousands_separator(text.trim_start_matches(MINUS_SIGN))
+                {
+                    return Err(value_error(
+                        text,
+                        "is ambiguous: the point may separate thousands; write a whole number \
+                         without a point, such as 45000 or 45",
+                    ));
+                }
+                self.parse_as_property(text, property)
             }
         }
     }
@@ -309,8 +325,7 @@ impl ValueConversion {
                     .to_owned(),
             );
         }
-        // Typographers and some locales have a minus sign of their own.
-        let text = match text.strip_prefix('\u{2212}') {
+        let text = match text.strip_prefix(MINUS_SIGN) {
             Some(rest) => &format!("-{rest}"),
             None => text,
         };

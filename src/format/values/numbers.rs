@@ -88,8 +88,7 @@ fn not_a_number_reason(text: &str) -> String {
     format!("is not a number{advice}")
 }
 
-/// True if the point in a number such as `1.000` may separate thousands, as it does in countries whose tables use
-/// semicolons.
+/// True if the point in a number such as `1.000` may separate thousands.
 pub(crate) fn may_have_thousands_separator(text: &str) -> bool {
     let text = text.trim_start_matches(['-', '+']);
     text.split_once('.').is_some_and(|(whole, rest)| {

@@ -7,10 +7,17 @@ use crate::error::Result;
 /// Identifies the encryption key of a checkpoint. It holds no secret.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct KeyName {
-    /// The public key.
+    /// The public key. After a space, the cipher may add the private half in encrypted form.
     pub public: String,
     /// The path of the encryption key's file on the machine that has written the checkpoint's record.
     pub file: String,
+}
+
+impl KeyName {
+    /// True if the name has the private half in encrypted form. Such a key belongs to one job, and is no index key.
+    pub(super) fn is_wrapped(&self) -> bool {
+        self.public.contains(' ')
+    }
 }
 
 pub(crate) trait Cipher: Send + Sync {

@@ -24,7 +24,7 @@ mod shelf;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -64,6 +64,8 @@ pub(crate) struct Checkpoint {
     /// For the folder of each partitioned job, a process that works on one of its shares.
     sharers: Mutex<BTreeMap<PathBuf, Holder>>,
     on_fenced: Mutex<Option<OnFenced>>,
+    /// True if new jobs and runs may be stored only in encrypted logs.
+    needs_encryption: AtomicBool,
 }
 
 impl Checkpoint {
@@ -95,6 +97,7 @@ impl Checkpoint {
             focus: Mutex::default(),
             sharers: Mutex::default(),
             on_fenced: Mutex::default(),
+            needs_encryption: AtomicBool::new(false),
         }))
     }
 
@@ -135,9 +138,34 @@ impl Checkpoint {
         *self.common.shelf.keys.lock() = Some(keys);
     }
 
-    /// True if this process has an encryption key for the checkpoint.
-    pub fn has_encryption_key(&self) -> bool {
-        self.common.shelf.has_encryption_key()
+    /// True if this process has an encryption key of its own for the checkpoint.
+    pub fn has_own_encryption_key(&self) -> bool {
+        self.common.shelf.own_key().is_some()
+    }
+
+    /// Leaves out the finished jobs that only the secret of their archive opens, unless this process has that secret.
+    pub fn ignore_finished_jobs_with_wrapped_keys(&self) {
+        let shelf = &self.common.shelf;
+        shelf.ignores_wrapped_keys.store(true, Ordering::Relaxed);
+    }
+
+    /// Encrypts with `key` the logs that would otherwise be plain. Only the first call counts.
+    pub fn encrypt_plain_logs_with(&self, key: KeyName) {
+        self.common.shelf.fallback_key.get_or_init(|| key);
+    }
+
+    /// Keeps new jobs and runs out of the logs that are not encrypted. They then exist only in the scratch state
+    /// directory, and end with this process.
+    pub fn keep_new_jobs_out_of_plain_logs(&self) {
+        self.needs_encryption.store(true, Ordering::Relaxed);
+    }
+
+    /// The log that stores a new job or run with this key; `None` if it must not be stored.
+    fn log_for_new_folder(&self, key: &str) -> Option<Arc<Log>> {
+        let name = self.log_name(key);
+        let is_allowed = !self.needs_encryption.load(Ordering::Relaxed)
+            || self.common.shelf.key_of_log(&name).is_some();
+        is_allowed.then(|| self.get_or_create_log(&name))
     }
 
     /// Makes the checkpoint append-only for this process, if it lies in the append-only folder `destination` or in the
@@ -392,7 +420,9 @@ impl Checkpoint {
     /// Adds a new job to its log, and removes the finished jobs from that log, except the latest one and those that
     /// have something to undo.
     pub(super) fn add_job(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.get_or_create_log(&self.log_name(key));
+        let Some(log) = self.log_for_new_folder(key) else {
+            return Ok(());
+        };
         let finished = |name: String| {
             let id = id_of_folder(&name)?;
             let folder = self.job_folder_path(&id);
@@ -414,7 +444,9 @@ impl Checkpoint {
     }
 
     pub(super) fn add_run(&self, key: &str, id: &JobId) -> Result<()> {
-        let log = self.get_or_create_log(&self.log_name(key));
+        let Some(log) = self.log_for_new_folder(key) else {
+            return Ok(());
+        };
         let added = log.add_folder(&format!("runs/{id}"), None, &[]);
         self.update_folder_map(&log);
         added

@@ -50,6 +50,10 @@ pub(super) struct CheckpointStore {
     pub keys: Mutex<Option<Keys>>,
     /// The encryption key of each job whose last record was encrypted, by the prefix of the job's logs.
     found_keys: Mutex<BTreeMap<String, KeyName>>,
+    /// The encryption key for the logs that have none, if this process has no key of its own.
+    pub fallback_key: OnceLock<KeyName>,
+    /// True if this process can do without the finished jobs whose wrapped keys it cannot open.
+    pub ignores_wrapped_keys: AtomicBool,
 }
 
 impl CheckpointStore {
@@ -67,6 +71,8 @@ impl CheckpointStore {
             is_append_only: AtomicBool::new(false),
             keys: Mutex::default(),
             found_keys: Mutex::default(),
+            fallback_key: OnceLock::new(),
+            ignores_wrapped_keys: AtomicBool::new(false),
         })
     }
 
@@ -102,7 +108,10 @@ impl CheckpointStore {
 
     fn decrypt_folders(&self, log: &str, folders: EncryptedFolders) -> Result<Folders> {
         let starts_jobs = self.keys.lock().as_ref().is_some_and(|it| it.starts_jobs);
-        let is_dispensable = starts_jobs && folders.are_finished && log.starts_with(JOBS);
+        let is_ignored =
+            folders.key.is_wrapped() && self.ignores_wrapped_keys.load(Ordering::Relaxed);
+        let is_dispensable =
+            (starts_jobs || is_ignored) && folders.are_finished && log.starts_with(JOBS);
         match self.cipher()?.decrypt(&folders.key, &folders.stored) {
             Err(error) if error.kind() == Kind::Unauthorised && is_dispensable => {
                 Ok(Folders::new())
@@ -124,23 +133,27 @@ impl CheckpointStore {
 
     /// Encrypts bytes for a log, and returns the name of the key with the result; `None` if the log is not encrypted.
     fn encrypt_if_key_known(&self, log: &str, plain: &[u8]) -> Result<Option<(KeyName, Vec<u8>)>> {
-        let own = self.keys.lock().as_ref().and_then(|it| it.own.clone());
-        let Some(key) = own.or_else(|| {
-            self.found_keys
-                .lock()
-                .get(&log_name_job_prefix(log))
-                .cloned()
-        }) else {
+        let Some(key) = self.key_of_log(log) else {
             return Ok(None);
         };
         let stored = self.cipher()?.encrypt(&key, plain)?;
         Ok(Some((key, stored)))
     }
 
-    /// True if this process has an encryption key of its own, or has decrypted a record of the checkpoint.
-    pub fn has_encryption_key(&self) -> bool {
-        self.keys.lock().as_ref().is_some_and(|it| it.own.is_some())
-            || !self.found_keys.lock().is_empty()
+    /// The key with which this process encrypts a log: its own, that of the log's last record, or the fallback.
+    pub fn key_of_log(&self, log: &str) -> Option<KeyName> {
+        let found = || {
+            self.found_keys
+                .lock()
+                .get(&log_name_job_prefix(log))
+                .cloned()
+        };
+        let fallback = || self.fallback_key.get().cloned();
+        self.own_key().or_else(found).or_else(fallback)
+    }
+
+    pub fn own_key(&self) -> Option<KeyName> {
+        self.keys.lock().as_ref().and_then(|it| it.own.clone())
     }
 
     /// Reads only the head of a record, which needs no encryption key; `None` if there is no such record. It gives up

@@ -22,7 +22,7 @@ use serde_json::value::RawValue;
 use crate::error::{Error, Kind, Place, Result};
 use crate::model::{Definition, Key, PropertyType, Times, closest, matches_glob};
 use operand::{Operand, Order};
-use parse::{Check, Relation, Test, Value, parse};
+use parse::{Check, Literal, Relation, Test, Value, parse};
 use token::Mistake;
 use tree::Tree;
 
@@ -30,6 +30,9 @@ use tree::Tree;
 const ID: &str = "id";
 const CREATED: &str = "_creationTimeUnix";
 const UPDATED: &str = "_lastUpdateTimeUnix";
+
+/// The hint for a text that is ordered against a number. Quotes around the number would select other objects.
+const NUMBER_AS_TEXT_HINT: &str = r#"texts are ordered by character, so "9" is above "15"; list the values with `in ["16", "17"]`, or the objects with --ids"#;
 
 /// A filter that fits a definition. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -71,6 +74,12 @@ impl Filter {
     pub fn check(text: &str) -> Result<()> {
         let parsed = parse(text);
         parsed.map(drop).map_err(|mistake| explain(text, mistake))
+    }
+
+    /// Refuses a filter with `\b`, `\f`, `\n`, `\r` or `\t` in double quotes. In a path such as `"data\report.pdf"`, the
+    /// user means a backslash, so the text would equal no value and differ from all.
+    pub(crate) fn refuse_control_escapes(text: &str) -> Result<()> {
+        token::refuse_control_escapes(text).map_err(|mistake| explain(text, mistake))
     }
 
     /// Parses a filter, and checks its names and values against the definition.
@@ -268,7 +277,15 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
                 let what = format!("`{name}` has the type {type_name}, which has no order");
                 return Err(Mistake::new(value.at, what).with_hint("compare it with `=`"));
             }
-            TypedCheck::Compare(*relation, operand(value)?)
+            let is_number = matches!(value.literal, Literal::Number(_));
+            let operand = operand(value).map_err(|mistake| {
+                if is_ordered && is_number && order == Some(Order::Text) {
+                    mistake.with_hint(NUMBER_AS_TEXT_HINT)
+                } else {
+                    mistake
+                }
+            })?;
+            TypedCheck::Compare(*relation, operand)
         }
         Check::Like(value) => match operand(value)? {
             Operand::Text(pattern) => TypedCheck::Like(pattern),

@@ -169,6 +169,10 @@ fn a_mistake_is_explained_at_its_place() {
             "`year` has the type int, and this value has not",
         ),
         ("title = 3", 9, "hint: write a text in quotes"),
+        ("title >= 3", 10, r#"so "9" is above "15""#),
+        ("tags < 3", 8, "or the objects with --ids"),
+        ("title != 3", 10, "hint: write a text in quotes"),
+        (r#"title = "C:\docs""#, 9, "single quotes keep a backslash"),
         ("day > \"soon\"", 7, "hint: write a date in quotes"),
         ("sizes in [1, \"2\"]", 14, "`sizes` has the type int[]"),
         ("open > false", 8, "which has no order"),
@@ -184,6 +188,32 @@ fn a_mistake_is_explained_at_its_place() {
         );
         let said = format!("{error} hint: {}", error.hint().unwrap_or_default());
         assert!(said.contains(words), "{text}: {said}");
+    }
+}
+
+#[test]
+fn only_control_escapes_in_double_quotes_are_refused() {
+    for letter in ["b", "f", "n", "r", "t"] {
+        for text in [
+            r#"a = "é\@""#,
+            r#"a in ['x', "\\\@"] or b = 1"#,
+            r#"not a like "\"\@*""#,
+        ] {
+            let text = text.replace('@', letter);
+            let error = Filter::refuse_control_escapes(&text).unwrap_err();
+            assert!(
+                error.message().starts_with(&format!("`\\{letter}`")),
+                "{error}"
+            );
+        }
+    }
+    for text in [
+        r#"a = "x\\n""#,
+        r#"a = "\"\u000a\/""#,
+        r#"a = '"x\n"'"#,
+        r#"a = "x" or `\n` = 'y\t'"#,
+    ] {
+        assert!(Filter::refuse_control_escapes(text).is_ok(), "{text}");
     }
 }
 

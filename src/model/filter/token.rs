@@ -65,6 +65,8 @@ const FOREIGN: [(&str, &str); 7] = [
     ("!", "not"),
 ];
 
+const BACKSLASH_HINT: &str = r#"single quotes keep a backslash, as in --where "path = 'data\report.pdf'"; in double quotes, write \\ for a backslash"#;
+
 /// The parts of the filter; the last one is [`Sort::End`].
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>, Mistake> {
     let mut tokens = Vec::new();
@@ -157,9 +159,35 @@ fn json_text(text: &str) -> Result<(Sort, usize), Mistake> {
     let length = end.ok_or_else(|| unclosed('"'))?;
     match serde_json::from_str(&text[..length]) {
         Ok(inner) => Ok((Sort::Text(inner), length)),
-        Err(_) => Err(Mistake::new(0, "the text has an invalid escape")
-            .with_hint("after a backslash write \\, \", n, t or u with four digits")),
+        Err(_) => Err(Mistake::new(0, "the text has an invalid escape").with_hint(BACKSLASH_HINT)),
     }
+}
+
+/// Fails at the first `\b`, `\f`, `\n`, `\r` or `\t` in double quotes.
+pub(super) fn refuse_control_escapes(text: &str) -> Result<(), Mistake> {
+    for pair in tokens(text)?.windows(2) {
+        let start = pair[0].at;
+        let spelled = &text[start..pair[1].at];
+        if !spelled.starts_with('"') {
+            continue;
+        }
+        let mut letters = spelled.char_indices();
+        while let Some((at, _)) = letters.find(|(_, letter)| *letter == '\\') {
+            let (letter, name, code) = match letters.next() {
+                Some((_, 'b')) => ('b', "backspace", "0008"),
+                Some((_, 'f')) => ('f', "form feed", "000c"),
+                Some((_, 'n')) => ('n', "line feed", "000a"),
+                Some((_, 'r')) => ('r', "carriage return", "000d"),
+                Some((_, 't')) => ('t', "tab", "0009"),
+                _ => continue,
+            };
+            let what =
+                format!("`\\{letter}` in double quotes is a {name}, not a backslash and a letter");
+            let hint = format!("{BACKSLASH_HINT}, and \\u{code} for a {name}");
+            return Err(Mistake::new(start + at, what).with_hint(hint));
+        }
+    }
+    Ok(())
 }
 
 /// Everything up to the next `quote`, as it is.

@@ -167,8 +167,12 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
             ));
         }
     }
-    let all = || call.count(&class.name, tenant, partition.objects.len());
-    let count = ids.map_or_else(all, |ids| ids.len());
+    let count = match ids {
+        Some(ids) => ids.len(),
+        // With a limit, the server asks no other replica.
+        None if field.argument("limit").is_some() => partition.objects.len(),
+        None => call.count(&class.name, tenant, partition.objects.len()),
+    };
     Ok(json!([{"meta": {"count": count}}]))
 }
 

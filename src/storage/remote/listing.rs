@@ -1,6 +1,7 @@
-//! Leaves the keys out of a listing that the client of a store cannot represent, such as `a//b` or `a/../b`.
+//! Checks and cleans the listings of a store before its client reads them.
 //!
-//! It would refuse the whole listing. No archive has such a key, so they belong to other programs.
+//! The client takes any XML for a listing, also an error that comes with status 200. And it refuses a whole listing for
+//! a key that it cannot represent, such as `a//b` or `a/../b`. No archive has such a key, so those are left out.
 
 use http::Method;
 use object_store::client::HttpRequest;
@@ -17,6 +18,25 @@ const ENTRY_AND_NAME_TAGS: [(&str, &str); 4] = [
 pub(super) fn is_listing(request: &HttpRequest) -> bool {
     let mut query = request.uri().query().unwrap_or_default().split('&');
     request.method() == Method::GET && query.any(|it| matches!(it, "list-type=2" | "comp=list"))
+}
+
+/// True if `text` closes the root element of a listing. Some stores name that element after the operation, such as
+/// `ListObjectsV2Output`, or give it a namespace.
+pub(super) fn is_whole_listing(text: &str) -> bool {
+    let Some(tag) = text
+        .split('<')
+        .skip(1)
+        .find(|it| !it.starts_with(['?', '!']))
+    else {
+        return false;
+    };
+    let root = tag
+        .split([' ', '\t', '\r', '\n', '/', '>'])
+        .next()
+        .unwrap_or_default();
+    let name = root.rsplit(':').next().unwrap_or_default();
+    let is_closed = tag.trim_end().ends_with("/>") || text.contains(&format!("</{root}"));
+    (name.starts_with("List") || name == "EnumerationResults") && is_closed
 }
 
 pub(super) fn without_unrepresentable_keys(listing: &[u8]) -> String {
@@ -48,4 +68,29 @@ fn is_unrepresentable_key(key: &str) -> bool {
         u8::from_str_radix(digits, base).ok()
     });
     key.starts_with('/') || Path::parse(key).is_err() || escaped.any(|it| it.is_ascii_control())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_closed_listing_is_whole() {
+        for (text, is_whole) in [
+            (
+                "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"http://a/\"><Name/></ListBucketResult>\n",
+                true,
+            ),
+            (
+                "\u{feff}<EnumerationResults><Blobs/></EnumerationResults>",
+                true,
+            ),
+            ("<s3:ListBucketResult />", true),
+            ("<ListBucketResult><Name>a</Name>", false),
+            ("<Error><Code>InternalError</Code></Error>", false),
+            ("", false),
+        ] {
+            assert_eq!(is_whole_listing(text), is_whole, "{text}");
+        }
+    }
 }

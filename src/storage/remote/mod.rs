@@ -48,7 +48,7 @@ use super::{
     none_if_not_found,
 };
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::retry::Policy;
+use crate::retry::{Policy, pause_before_second_reading};
 use crate::sync::Mutex;
 
 /// The minimum number of bytes that a read of a large object requests.
@@ -224,6 +224,19 @@ impl RemoteStorage {
     }
 }
 
+/// Calls `read`, and once more after a pause if it does not find the file `key` of a folder archive. One wrong answer
+/// would otherwise mark that archive as damaged, and `latest` would mean an older one.
+fn confirm_if_not_found<T>(key: &str, read: impl Fn() -> Result<T>) -> Result<T> {
+    let is_in_archive = key.contains('/') && !key.starts_with('.');
+    match read() {
+        Err(error) if error.kind() == Kind::NotFound && is_in_archive => {
+            pause_before_second_reading();
+            read()
+        }
+        outcome => outcome,
+    }
+}
+
 /// The names of the files and subfolders in the listing `pages` of `folder`, sorted, with their lengths in bytes.
 fn listing_entries(pages: &[ListResult], folder: &Path) -> Vec<(String, u64)> {
     let name = |path: &Path| path.filename().unwrap_or_default().to_owned();
@@ -368,8 +381,10 @@ impl Storage for RemoteStorage {
     }
 
     fn read(&self, key: &str) -> Result<Box<dyn Handle>> {
-        let about = self.send_read_awaiting_own_writes(key, |store, location| async move {
-            head_rejecting_archive_tier(&*store, &location).await
+        let about = confirm_if_not_found(key, || {
+            self.send_read_awaiting_own_writes(key, |store, location| async move {
+                head_rejecting_archive_tier(&*store, &location).await
+            })
         })?;
         Ok(Box::new(RemoteObject {
             length: about.size,
@@ -539,6 +554,20 @@ struct RemoteObject {
 }
 
 impl RemoteObject {
+    /// Downloads the bytes from `from` up to `to`. A request for the whole object has no range, because a store may
+    /// answer that one with status 200, which the client refuses.
+    fn download_range(&self, from: u64, to: u64) -> Result<Vec<u8>> {
+        if from > 0 || to < self.length {
+            return self.remote.download(&self.key, Some(from..to), u64::MAX);
+        }
+        let mut bytes = self
+            .remote
+            .download(&self.key, None, to.max(READ_AHEAD_BYTES))?;
+        // The object may have been replaced by a longer one.
+        bytes.truncate(to as usize);
+        Ok(bytes)
+    }
+
     fn read_range_with_cache(&self, from: u64, to: u64) -> Result<Bytes> {
         // Hidden files, such as leases, change at any time.
         let kept = if self.key.starts_with('.') {
@@ -551,7 +580,7 @@ impl RemoteObject {
         if let Some(bytes) = kept.and_then(|kept| kept.get(&name)) {
             return Ok(bytes);
         }
-        let bytes = self.remote.download(&self.key, Some(from..to), u64::MAX)?;
+        let bytes = confirm_if_not_found(&self.key, || self.download_range(from, to))?;
         if let Some(kept) = kept {
             kept.put(name, &bytes);
         }
@@ -603,5 +632,9 @@ impl Handle for RemoteObject {
 
     fn length(&self) -> Result<u64> {
         Ok(self.length)
+    }
+
+    fn version(&self) -> Result<Option<String>> {
+        Ok(Some(self.version.clone()))
     }
 }

@@ -121,6 +121,10 @@ impl HttpService for Transport {
             if is_listing && response.status().is_success() {
                 let (head, body) = response.into_parts();
                 let body = listing::without_unrepresentable_keys(&body.bytes().await?);
+                if !listing::is_whole_listing(&body) {
+                    let why = "the store's answer is not a whole listing";
+                    return Err(HttpError::new_boxed(HttpErrorKind::Decode, why.into()));
+                }
                 response = HttpResponse::from_parts(head, body.into());
             }
             Ok(response)

@@ -12,6 +12,15 @@ pub(in crate::weaviate) struct CountRequest<'a> {
     pub tenant: &'a Tenant,
     /// The range of ids to count; `None` counts all objects.
     pub ids: Option<CountedIdRange>,
+    pub replicas: CountedReplicas,
+}
+
+/// Whose objects a count without a filter has, on a server that can count those of the majority.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::weaviate) enum CountedReplicas {
+    Majority,
+    /// The replica that answers. A `limit` asks for this, and changes nothing else about a count (1.38, 1.39).
+    Answering,
 }
 
 /// The range of ids to which a count is limited.
@@ -30,6 +39,7 @@ impl<'a> CountRequest<'a> {
             collection,
             tenant,
             ids: None,
+            replicas: CountedReplicas::Majority,
         }
     }
 
@@ -42,6 +52,9 @@ impl<'a> CountRequest<'a> {
         }
         // Without this field, the reply is 0 without an error.
         message.add_bool(20, true);
+        if self.replicas == CountedReplicas::Answering {
+            message.add_number(32, 1);
+        }
         if let Some(ids) = &self.ids {
             message.add_message(40, |filters| ids.encode_as_filters(filters));
         }

@@ -5,6 +5,8 @@
 //! does not have it). The second is GraphQL; an operator can disable it (`DISABLE_GRAPHQL`, and always with
 //! namespaces), and it needs more permissions than a count (1.40). The third is listing every id over REST. A missing
 //! count is an error, never 0.
+//!
+//! A listing shows one replica, so the client records that such a count is not the majority's.
 
 use std::collections::BTreeMap;
 use std::slice;
@@ -19,10 +21,11 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::sync::erased;
 use crate::weaviate::api::aggregate::{
-    CountRequest, CountedIdRange, is_plausible_count, read_count,
+    CountRequest, CountedIdRange, CountedReplicas, is_plausible_count, read_count,
 };
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::grpc::Method as GrpcMethod;
+use crate::weaviate::capabilities::Capability;
+use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::server_facts::{
     COUNT_BY_LISTING_REPORTED, COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED,
@@ -32,7 +35,7 @@ use crate::weaviate::read::list_page::invalid_page_error;
 
 /// The number of tenants in one GraphQL request. For a thousand tenants, GraphQL uses 200 ms of the server's CPU in
 /// 250 ms. Aggregate counts one tenant at a time and uses as much CPU in 300 to 500 ms (1.40).
-const TENANTS_IN_QUERY: usize = 100;
+pub(in crate::weaviate) const TENANTS_IN_QUERY: usize = 100;
 /// The number of GraphQL requests in parallel. A server that has just started loads each tenant when it is first
 /// used. Within a query it loads them one after another, and each takes 3 to 10 ms of mostly waiting.
 const QUERIES_AT_ONCE: usize = 4;
@@ -80,9 +83,8 @@ impl Client {
         until: ObjectId,
     ) -> Result<u64> {
         let range = CountRequest {
-            collection: name,
-            tenant,
             ids: Some(CountedIdRange { after, until }),
+            ..CountRequest::all(name, tenant)
         };
         self.count_by_any_method(&range).await
     }
@@ -121,7 +123,7 @@ impl Client {
             return sizes;
         }
         for some in tenants.chunks(TENANTS_IN_QUERY) {
-            let counts = erased(self.count_without_listing(name, some));
+            let counts = erased(self.count_without_listing(name, some, CountedReplicas::Majority));
             // A lasting cause also fails the requests for which the sizes were wanted, and those report it.
             let Ok(Some(counts)) = self.count_or_fail_if_unloaded(name, some, counts).await else {
                 break;
@@ -153,7 +155,8 @@ impl Client {
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Vec<u64>> {
-        if let Some(counts) = self.count_without_listing(name, tenants).await? {
+        let counts = self.count_without_listing(name, tenants, CountedReplicas::Majority);
+        if let Some(counts) = counts.await? {
             return Ok(counts);
         }
         let first = self.request_to_count_all(name, &tenants[0]);
@@ -161,15 +164,17 @@ impl Client {
     }
 
     /// Counts all these tenants over GraphQL or gRPC; `None` if neither can count now.
-    async fn count_without_listing(
+    pub(in crate::weaviate) async fn count_without_listing(
         &self,
         name: &CollectionName,
         tenants: &[Tenant],
+        replicas: CountedReplicas,
     ) -> Result<Option<Vec<u64>>> {
         self.detect_node_in_maintenance(name, &tenants[0]).await?;
-        let some = tenants
-            .iter()
-            .map(|tenant| self.request_to_count_all(name, tenant));
+        let some = tenants.iter().map(|tenant| CountRequest {
+            replicas,
+            ..self.request_to_count_all(name, tenant)
+        });
         let some: Vec<CountRequest<'_>> = some.collect();
         if let Some(counts) = self.count_over_graphql(&some).await? {
             return Ok(Some(counts));
@@ -205,7 +210,23 @@ impl Client {
             self.count_methods
                 .advance_listing_fallback_state(COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED);
         }
+        if self.asks_for_majority(of) {
+            if count == 0
+                && let Some(majority) = self.count_over_unconfirmed_grpc(of).await?
+            {
+                return Ok(majority);
+            }
+            self.note_count_by_listing(of.collection);
+        }
         Ok(count)
+    }
+
+    /// True if the server would answer this request with the count of the majority of the replicas, and the caller
+    /// compares replicas. A listing is then no substitute for it.
+    fn asks_for_majority(&self, of: &CountRequest<'_>) -> bool {
+        of.ids.is_none()
+            && self.checks_replicas(of.collection)
+            && Capability::MajorityCount.is_in(self.version())
     }
 }
 
@@ -213,9 +234,28 @@ impl Client {
 impl Client {
     /// Sends an encoded count over gRPC. `None` if gRPC is not confirmed or cannot count.
     async fn count_over_grpc(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
-        let Some(grpc) = self.confirmed_grpc_for(name) else {
+        match self.confirmed_grpc_for(name) {
+            Some(grpc) => self.call_aggregate(grpc, message).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Counts over gRPC although no object has confirmed it, because the replica that answers lists none. That replica
+    /// may have missed them all. `None` if gRPC is not reached, cannot count, or belongs to another server.
+    async fn count_over_unconfirmed_grpc(&self, of: &CountRequest<'_>) -> Result<Option<u64>> {
+        let Some(grpc) = self.grpc.get() else {
             return Ok(None);
         };
+        if self.confirmations.other_server.get().is_some() {
+            return Ok(None);
+        }
+        match self.call_aggregate(grpc, of.to_grpc_message()).await {
+            Err(error) if !error.is_transient() => Ok(None),
+            count => count,
+        }
+    }
+
+    async fn call_aggregate(&self, grpc: &GrpcClient, message: Bytes) -> Result<Option<u64>> {
         if self.count_methods.has_no_aggregate.load(Ordering::Relaxed) {
             return Ok(None);
         }
@@ -247,10 +287,15 @@ impl Client {
             // An error is ignored here, because REST can count too.
             let _ = self.reach_grpc(limit).await;
         }
-        match self
-            .confirm_grpc_at_several_cursors(of.collection, of.tenant)
-            .await
-        {
+        let confirmed = if self.asks_for_majority(of) {
+            // Two replicas need not list the same objects, so this is the comparison that precedes a read.
+            let compared = erased(self.confirm_grpc(of.collection, of.tenant)).await;
+            compared.map(|()| self.confirmed_grpc_for(of.collection).is_some())
+        } else {
+            self.confirm_grpc_at_several_cursors(of.collection, of.tenant)
+                .await
+        };
+        match confirmed {
             Err(error) if error.is_transient() => Err(error),
             Err(_) => Ok(false),
             confirmed => confirmed,
@@ -306,8 +351,10 @@ fn graphql_count_field(at: usize, of: &CountRequest<'_>) -> String {
         .tenant
         .name()
         .map(|tenant| format!("tenant:\"{tenant}\""));
+    let limit = (of.replicas == CountedReplicas::Answering).then(|| "limit:1".to_owned());
     let arguments: Vec<String> = tenant
         .into_iter()
+        .chain(limit)
         .chain(of.ids.as_ref().map(graphql_id_filter))
         .collect();
     let arguments = if arguments.is_empty() {

@@ -4,6 +4,7 @@
 //! A short page proves it only if it has as many objects as were counted before.
 
 mod by_ids;
+mod existing;
 mod ranges;
 mod small_tenants;
 mod split_point;
@@ -25,6 +26,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
+pub(crate) use existing::ExistenceCheck;
 use small_tenants::{GroupPause, PrefetchedTenantReplies};
 
 /// A source that reads the objects of one collection from a server, page by page.
@@ -222,7 +224,7 @@ impl CollectionSource {
         let is_credible = client
             .collection_if_replicas_checked(&self.name)
             .is_none_or(|collection| {
-                client.counts_by_replica_majority()
+                client.counts_by_replica_majority(&self.name)
                     && !client.has_node_urls()
                     && !collection.are_writes_blocked()
             });

@@ -160,12 +160,12 @@ impl ReferenceSink {
     }
 
     /// Makes the sink report an object whose list has a missing target, for a caller that has yet to write the targets
-    /// and then writes that object again. `None` if an append does no harm in this collection.
-    pub(crate) fn postponing_missing_targets(self) -> Option<Self> {
-        self.append_rule.outdates_indexes.then_some(ReferenceSink {
+    /// and then writes that object again.
+    pub(crate) fn postponing_missing_targets(self) -> Self {
+        ReferenceSink {
             postpones_dangling: true,
             ..self
-        })
+        }
     }
 
     /// Protects objects that applications may write at the same time. Right before each request, a lookout is asked. It

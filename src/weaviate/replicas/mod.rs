@@ -8,6 +8,7 @@
 //! A collection with one replica causes no request here, once that is known.
 
 mod added;
+pub(super) mod gap;
 pub(super) mod nodes;
 pub(super) mod object;
 pub(super) mod options;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures_util::future::try_join_all;
 
@@ -97,15 +98,50 @@ impl Client {
             .is_some_and(|it| it.are_writes_blocked())
     }
 
-    /// True if a count is that of the majority of the replicas.
-    pub(crate) fn counts_by_replica_majority(&self) -> bool {
+    /// True if the counts of a collection are those of the majority of its replicas. That needs a server that counts
+    /// this way, and no count by listing since [`Client::forget_counts_by_listing`].
+    pub(crate) fn counts_by_replica_majority(&self, name: &CollectionName) -> bool {
+        let collection = self.replicated.get(name);
         Capability::MajorityCount.is_in(self.version())
+            && !collection.is_some_and(|it| it.is_counted_by_listing.load(Ordering::Relaxed))
     }
 
-    /// True if the replicas of a collection are compared, but the server answers a count from any one replica instead
-    /// of the majority.
+    /// Records that the objects of a collection were counted by listing those of one replica.
+    pub(in crate::weaviate) fn note_count_by_listing(&self, name: &CollectionName) {
+        if let Some(collection) = self.replicated.get(name) {
+            collection
+                .is_counted_by_listing
+                .store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Makes [`Client::counts_by_replica_majority`] judge only later counts, because gRPC may have returned. The caller
+    /// must not rely on an earlier count afterwards.
+    pub(crate) fn forget_counts_by_listing(&self, name: &CollectionName) {
+        if let Some(collection) = self.replicated.get(name) {
+            collection
+                .is_counted_by_listing
+                .store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// Why the counts of a replicated collection are not those of the majority of its replicas; `None` if they are.
+    pub(crate) fn why_counts_are_not_by_majority(&self, name: &CollectionName) -> Option<String> {
+        if self.counts_by_replica_majority(name) {
+            return None;
+        }
+        Some(if Capability::MajorityCount.is_in(self.version()) {
+            "without GraphQL and gRPC, only one of them can be counted".to_owned()
+        } else {
+            let since = Capability::MajorityCount.first_release();
+            format!("servers before {since} count only one of them")
+        })
+    }
+
+    /// True if the replicas of a collection are compared, but a count comes from any one replica instead of the
+    /// majority.
     pub(crate) fn counts_by_single_replica(&self, name: &CollectionName) -> bool {
-        self.checks_replicas(name) && !self.counts_by_replica_majority()
+        self.checks_replicas(name) && !self.counts_by_replica_majority(name)
     }
 
     /// True if the client has the address of each node, so that a read can list the ids of every replica.
@@ -265,10 +301,11 @@ impl Client {
     }
 
     /// Why no read of this collection can be verified against its other replicas with this server and key; `None` if a
-    /// read can be verified.
+    /// read can be verified. If `blocks_writes`, the read can search for the ids of all replicas instead of counting them.
     pub(crate) async fn why_reads_are_unverifiable(
         &self,
         name: &CollectionName,
+        blocks_writes: bool,
     ) -> Result<Option<String>> {
         let Some(collection) = self.replicated.get(name) else {
             return Ok(None);
@@ -276,14 +313,15 @@ impl Client {
         if self.replicas().consistency == Consistency::One {
             return Ok(Some("--consistency one reads only one of them".to_owned()));
         }
-        if self.has_node_urls() || Capability::ReplicaStatus.is_in(self.version()) {
+        if self.has_node_urls() {
             return Ok(None);
         }
-        if !self.counts_by_replica_majority() {
-            let since = Capability::MajorityCount.first_release();
-            return Ok(Some(format!(
-                "servers before {since} count only one of them"
-            )));
+        let needs_no_count = blocks_writes && Capability::MajorityCount.is_in(self.version());
+        if !needs_no_count && let Some(why) = self.why_counts_are_not_by_majority(name) {
+            return Ok(Some(why));
+        }
+        if Capability::ReplicaStatus.is_in(self.version()) {
+            return Ok(None);
         }
         let names = self.cluster_member_names().await?;
         let why = "the key lacks the permission read_cluster, so the nodes are not known";

@@ -97,6 +97,10 @@ pub(in crate::weaviate) struct ReplicatedCollection {
     /// The names of the nodes that may hold a replica; empty until they are needed.
     pub nodes: Mutex<Vec<String>>,
     pub is_cost_reported: AtomicBool,
+    /// True if objects were counted by listing them. Such a count is that of the replica that answered.
+    pub is_counted_by_listing: AtomicBool,
+    /// The tenants in which a measurement has found that no replica lacks objects.
+    pub without_gap: Mutex<BTreeSet<Tenant>>,
 }
 
 /// Whether this run blocks writes to a replicated collection, and what it has learned about the replicas meanwhile.
@@ -221,6 +225,8 @@ impl ReplicatedCollections {
             block: Mutex::default(),
             nodes: Mutex::default(),
             is_cost_reported: AtomicBool::new(false),
+            is_counted_by_listing: AtomicBool::new(false),
+            without_gap: Mutex::default(),
         };
         let known = all.entry(name.clone()).or_insert_with(|| Arc::new(new()));
         *known.settings.lock() = settings;

@@ -60,7 +60,9 @@ fn the_same_command_with_resume_takes_the_older_archive_too() {
             world.store().tenants("Customer")
         );
         match point {
-            "--latest" => new.run(&format!("{words} --resume")).succeeds(),
+            "--latest" => new
+                .run(&format!("{words} --resume"))
+                .exits(Exit::Incomplete),
             _ => follow_hint(&new, &new.run(&words).exits(Exit::Difference)).succeeds(),
         };
         assert_eq!(contents(&new), contents(&world), "{point}");
@@ -104,7 +106,7 @@ fn an_archive_that_cannot_be_opened_is_no_longer_listed_as_verified() {
     }
     let ended = new_machine(&world)
         .run("col restore --from out --latest")
-        .succeeds();
+        .exits(Exit::Incomplete);
     ended.assert_says("is used, because the newer");
 }
 

@@ -367,16 +367,17 @@ fn a_plan_shows_the_differences_of_the_schemas_above_its_question() {
 fn a_collection_that_has_vanished_since_the_last_backup_is_a_note_with_its_restore() {
     let world = catalogue(None);
     world.store().fill("Scratch", 1, 4, 1);
+    world.store().fill("Draft", 4, 4, 1);
     world.run("col backup").succeeds();
     world.run("col rm Scratch --force").succeeds();
     world.run("col backup").succeeds();
     assert!(!world.run("status").succeeds().has("only if"));
 
-    delete_product(&world);
+    send(&world, "DELETE", "schema/Draft", &Value::Null);
     let remedy = remedy_of_note(&world, "backups");
     assert!(!remedy.contains("Scratch"), "{remedy}");
     follow(&world, &remedy, 0, "").succeeds();
-    assert_eq!(world.store().count("Product"), 4);
+    assert_eq!(world.store().count("Draft"), 4);
 }
 
 /// Kills a restore of the first backup of `name` into `Copy`, deletes `Copy`, and restores a later backup into it.

@@ -222,10 +222,12 @@ fn collections_that_refer_to_each_other_come_from_one_run() {
     old.run("backups prune --from out --keep-last 1 --force")
         .succeeds();
     let new = new_machine(&old);
-    new.run(ALL).succeeds().assert_says("is newer");
+    new.run(ALL).exits(Exit::Incomplete).assert_says("is newer");
     assert_eq!(counts(&new), "Customer=8 Note=10 Order=8");
     let mixed = new_machine(&old).run("col restore --latest --from out");
-    mixed.succeeds().assert_says("not from one run");
+    mixed
+        .exits(Exit::Incomplete)
+        .assert_says("not from one run");
 }
 
 #[test]

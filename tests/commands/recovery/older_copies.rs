@@ -49,6 +49,28 @@ fn ordinary_deletions_keep_no_archives() {
     assert_eq!([1, 1, 2].map(delete), [2, 2, 3]);
 }
 
+#[test]
+#[ignore = "thorough"]
+fn a_merge_overwrites_no_tenant_with_the_copy_before_its_lost_holder() {
+    let keys = "format = 'jsonl'\nskip_inactive = true";
+    let world = saved(tenanted(&["a", "x"]), keys);
+    night(&world, "ax");
+    let holder = newest(&world, "Doc");
+    night(&world, "a");
+    std::fs::remove_dir_all(holder).unwrap();
+    let active = elysiactl::sandbox::Activity::Hot;
+    world.store().set_activity("Doc", "x", active);
+
+    let merge = "col restore --latest Doc --tenant x --merge --force";
+    world
+        .run(merge)
+        .exits(Exit::Incompatible)
+        .assert_says("--on-conflict skip");
+    world
+        .run(&format!("{merge} --on-conflict skip"))
+        .exits(Exit::Incomplete);
+}
+
 /// A server whose collection `A` has grown from 10 to 40 objects between its two backups.
 fn grown() -> World {
     let world = saved(plain(&["A"]), "format = 'jsonl'");
@@ -101,7 +123,9 @@ fn no_form_of_replace_passes_over_a_lost_archive() {
                 .exits(Exit::Incompatible)
                 .assert_says("would be replaced with an older copy");
         }
-        world.run("col restore --latest A --name B").succeeds();
+        world
+            .run("col restore --latest A --name B")
+            .exits(Exit::Incomplete);
         assert_eq!(counts(&world), "A=40 B=10");
     }
 }

@@ -19,7 +19,7 @@ fn emptied_tenants_are_a_loss_also_beside_inactive_ones() {
     }
     assert_eq!(
         column(&problems(&world), "message"),
-        "`Order` has 4 objects, and its last archive 8"
+        "`Order`: its 1 active tenant has 0 objects, and had 4"
     );
 }
 

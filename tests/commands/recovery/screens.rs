@@ -174,16 +174,22 @@ fn a_job_with_a_damaged_archive_takes_an_id_from_the_list_of_archives() {
 
 #[test]
 fn a_stopped_job_whose_archives_are_gone_is_named_with_its_way_out() {
-    for words in [
-        "backups drill Note --same-cluster --from out --resume",
-        "col restore --latest Note --name Copy --from out --resume",
+    for (words, exit) in [
+        (
+            "backups drill Note --same-cluster --from out --resume",
+            Exit::Difference,
+        ),
+        (
+            "col restore --latest Note --name Copy --from out --resume",
+            Exit::NotFound,
+        ),
     ] {
         let world = plain(&["Note", "Tag"]);
         world.run(NIGHT).succeeds();
         world.run_killed(words, 1, ("POST", "/v1/batch/objects"), Moment::Before);
         std::fs::remove_dir_all(newest(&world, "Note")).unwrap();
         let job = world.unfinished().unwrap();
-        let ended = world.run(words).exits(Exit::NotFound);
+        let ended = world.run(words).exits(exit);
         ended.assert_has(&format!("jobs cancel {job}"));
     }
 }
@@ -196,7 +202,7 @@ fn the_archive_before_a_damaged_one_is_not_called_newer() {
     damage(&old, "Tag");
     let new = new_machine(&old);
     new.run(ALL).exits(Exit::Difference);
-    let ended = new.run(ALL).succeeds();
+    let ended = new.run(ALL).exits(Exit::Incomplete);
     assert!(!ended.has("is not used"), "{ended:#?}");
 }
 

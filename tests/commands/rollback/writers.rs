@@ -40,6 +40,12 @@ fn behind_its_archive(count: usize) -> (World, String) {
     let restore = back_up(&world, "--workers 1 --batch-size 400");
     store.restore(&before);
     store.advance_clock(Duration::from_secs(5));
+    // The archived objects have no vectors, and a merge keeps an object that would lose one.
+    for id in all.iter().map(|at| sample_id("Article", 1, *at)) {
+        let mut object = (*store.object("Article", "", id).unwrap()).clone();
+        object.vector = None;
+        store.put("Article", "", id, Some(object));
+    }
     delete(store, 8);
     delete(store, 9);
     (world, format!("{restore} --force --resume --workers 1"))

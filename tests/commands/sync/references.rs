@@ -1,6 +1,5 @@
-//! A standby that indexes null states or times keeps its lists of references, wherever a sync stops.
+//! A standby keeps its lists of references, wherever a sync stops.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Settings, Store, UsageLimits, When};
@@ -24,7 +23,7 @@ struct Library {
 }
 
 impl Library {
-    /// Creates both collections with this `index` turned on, in which each author has the old books.
+    /// Creates both collections with this `index` turned on, if any, in which each author has the old books.
     fn new(index: &str, tenant: &'static str) -> Self {
         let settings = || Settings {
             modules: vec!["ref2vec-centroid".to_owned()],
@@ -36,7 +35,11 @@ impl Library {
         };
         let library = Library { sites, tenant };
         for class in ["Author", "Book"] {
-            library.create(json!({"class": class, "invertedIndexConfig": {index: true}}));
+            let mut schema = json!({"class": class});
+            if !index.is_empty() {
+                schema["invertedIndexConfig"] = json!({index: true});
+            }
+            library.create(schema);
         }
         library.add_reference("Author", "Book");
         library.add_reference("Book", "Author");
@@ -52,7 +55,7 @@ impl Library {
 
     /// Like [`Library::new`], after the first sync. Since then, each author has got the new book.
     fn with_a_new_book(tenant: &'static str) -> Self {
-        let library = Library::new("indexNullState", tenant);
+        let library = Library::new("", tenant);
         library.sync_and_pass_time();
         library.write("Book", NEW_BOOK, "Author", &[]);
         for author in AUTHORS {
@@ -189,9 +192,48 @@ fn the_authors_keep_their_books_if_the_source_dies_while_the_books_are_copied() 
 }
 
 #[test]
+fn the_authors_keep_their_books_if_the_link_to_the_standby_breaks_after_their_batch() {
+    let library = Library::with_a_new_book("");
+    let faults = library.sites.standby.sandbox.faults().clone();
+    library.when_copied("Author", AUTHORS[1], move |_| {
+        faults.add(Rule::any(When::Always, Fault::ResetBefore));
+    });
+    library.sync("--retry-for 1ms").exits(Exit::Exhausted);
+    library.assert_authors_have_their_old_books();
+
+    library.sites.standby.sandbox.faults().clear();
+    library.sync("").succeeds();
+    library.assert_standby_equals_source();
+    assert_eq!(library.standby().unfindable("Author"), []);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_author_with_a_missing_book_still_gets_its_other_changes() {
+    const MISSING: u128 = 104;
+    for (tenant, books) in [("", 2), ("a", 1)] {
+        let library = Library::with_a_new_book(tenant);
+        library.write("Book", MISSING, "Author", &[]);
+        library.write("Author", AUTHORS[0], "Book", &[NEW_BOOK, MISSING]);
+        library
+            .source()
+            .put("Book", tenant, Uuid::from_u128(MISSING), None);
+
+        library.sync("").succeeds();
+        let author = &library.standby().dump("Author")[0];
+        assert!(
+            author
+                .properties
+                .contains(&Uuid::from_u128(NEW_BOOK).to_string())
+        );
+        assert_eq!(author.properties.matches("beacon").count(), books);
+    }
+}
+
+#[test]
 fn the_authors_keep_their_books_if_their_tenant_is_deactivated_during_the_sync() {
     let library = Library::with_a_new_book("a");
-    library.when_copied("Author", AUTHORS[3], |source| {
+    library.when_copied("Book", NEW_BOOK, |source| {
         for class in ["Author", "Book"] {
             source.set_activity(class, "a", Activity::Cold);
         }
@@ -362,11 +404,14 @@ fn change_at_random(library: &Library, dice: &mut fastrand::Rng) {
 /// A sync that stops for good at a request leaves what the standby holds at that moment. So one sync shows them all.
 fn check_every_stop(case: usize) {
     let mut dice = fastrand::Rng::with_seed(sample::draw(case, usize::MAX) as u64);
-    let index = ["indexNullState", "indexTimestamps"][case % 2];
-    let library = Library::new(index, ["", "a"][case / 2 % 2]);
+    let index = ["", "indexNullState", "indexTimestamps"][case / 2 % 3];
+    let library = Library::new(index, ["a", ""][case % 2]);
+    library.create_centroids("Reader", "Book");
+    library.write("Reader", 201, "Book", &OLD_BOOKS);
     library.sync_and_pass_time();
     let before = all_objects(library.standby());
     change_at_random(&library, &mut dice);
+    library.write("Reader", 201, "Book", &[101, NEW_BOOK]);
     let after = all_objects(library.source());
 
     let stops = Arc::new(Mutex::new(Vec::new()));
@@ -381,33 +426,27 @@ fn check_every_stop(case: usize) {
     assert!(!ended.has("warning"), "case {case}: {ended:#?}");
     library.assert_standby_equals_source();
 
-    // The objects of a batch lose their lists together, and get them back before the next batch.
-    let mut batch = BTreeSet::new();
-    let mut has_seen_a_batch = false;
+    let mut has_seen_a_change = false;
     for (number, objects) in stops.lock().unwrap().iter().enumerate() {
-        let is_between = |old: &&Dumped| {
+        for old in &before {
             let now = objects.iter().find(|it| it.id == old.id).unwrap();
-            now != *old && !after.contains(now)
-        };
-        let between = BTreeSet::from_iter(before.iter().filter(is_between).map(|it| it.id));
-        let is_one_batch = batch.is_empty() || between.is_subset(&batch);
-        assert!(
-            is_one_batch && between.len() <= BATCH_SIZE,
-            "case {case}, stop {number}: {between:?} after {batch:?}"
-        );
-        has_seen_a_batch |= !between.is_empty();
-        batch = between;
+            assert!(
+                now == old || after.contains(now),
+                "case {case}, stop {number}: {now:?}"
+            );
+            has_seen_a_change |= now != old;
+        }
     }
-    assert!(has_seen_a_batch, "case {case}");
+    assert!(has_seen_a_change, "case {case}");
 }
 
 #[test]
-fn wherever_a_sync_stops_only_one_batch_is_neither_old_nor_new() {
+fn wherever_a_sync_stops_each_object_is_as_before_or_as_in_the_source() {
     check_every_stop(0);
 }
 
 #[test]
 #[ignore = "thorough"]
-fn wherever_a_sync_stops_with_either_index_and_with_tenants() {
-    (1..sample::size(8, 80)).for_each(check_every_stop);
+fn wherever_a_sync_stops_with_any_index_and_with_or_without_tenants() {
+    (1..sample::size(12, 120)).for_each(check_every_stop);
 }

@@ -485,7 +485,13 @@ fn a_job_whose_archive_is_gone_is_named_with_both_ways_on() {
         kill(&world, &words, 1, WRITE);
         std::fs::rename(&archive, &aside).unwrap();
         let job = world.unfinished().unwrap();
-        let refused = world.run(&words).exits(Exit::NotFound);
+        // A drill fails if the newest archive is lost.
+        let exit = if words == DRILL {
+            Exit::Difference
+        } else {
+            Exit::NotFound
+        };
+        let refused = world.run(&words).exits(exit);
         let cancel = printed(&refused, &format!("jobs cancel {job}"));
         for other in [
             world

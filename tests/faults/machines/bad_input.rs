@@ -215,7 +215,9 @@ fn a_store_that_ignores_conditions_is_refused() {
 #[ignore = "thorough"]
 fn a_task_with_another_passphrase_is_refused_with_a_remedy_that_works() {
     let site = Site::of(World::with_objects(10));
-    let words = task("col backup Article -o b --passphrase-file secret", 0, 2);
+    site.run("key new index.key").succeeds();
+    let backup = "col backup Article -o b --passphrase-file secret --index-key index.key";
+    let words = task(backup, 0, 2);
     std::fs::write(site.world.at("secret"), "old").unwrap();
     let first = site.run(&format!("{words} --json")).succeeds();
     assert_eq!(lines(&first, "shares")[0]["missing"], json!([1]));

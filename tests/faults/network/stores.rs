@@ -112,28 +112,30 @@ fn an_upload_waits_for_a_certificate_that_is_wrong_for_a_while() {
 }
 
 #[test]
-fn no_proxy_means_the_same_for_a_store_as_for_the_server() {
+fn only_a_store_on_another_machine_is_reached_through_the_proxy() {
     // The part is large enough for the client of uploads.
     let world = World::with_objects(0);
     let store = ObjectStore::start();
     world.store().fill("Article", 20, 512, 1);
     let proxy = ObjectStore::start();
     proxy.fail(|_, _| Some(StoreFault::SlowDown));
-    let server = format!("{},{}", world.sandbox.addr(), world.sandbox.grpc_addr());
-    let all = format!("{server},{}", url_of(&store).trim_start_matches("http://"));
-    for (exempt, code) in [
-        (all.as_str(), Exit::Done),
-        ("*", Exit::Done),
-        (server.as_str(), Exit::Exhausted),
-    ] {
+    let remote = url_of(&store).replace("127.0.0.1", "behind-proxy.test");
+    for (endpoint, code) in [(url_of(&store), Exit::Done), (remote, Exit::Exhausted)] {
         let words = format!("{BACKUP} --retry-for 1ms");
         run(
             &world,
             &store,
             &words,
-            &[("HTTP_PROXY", &url_of(&proxy)), ("NO_PROXY", exempt)],
+            &[
+                ("HTTP_PROXY", &url_of(&proxy)),
+                ("AWS_ENDPOINT_URL", &endpoint),
+            ],
         )
         .exits(code);
-        assert_eq!(proxy.requests().is_empty(), code == Exit::Done, "{exempt}");
+        assert_eq!(
+            proxy.requests().is_empty(),
+            code == Exit::Done,
+            "{endpoint}"
+        );
     }
 }

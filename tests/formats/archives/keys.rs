@@ -117,7 +117,7 @@ fn a_checkpoint_is_encrypted_with_the_index_key() {
 
 #[test]
 #[ignore = "thorough"]
-fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning() {
+fn finished_jobs_of_a_lost_index_key_stop_no_backup_with_or_without_a_key() {
     let world = secret_world(3);
     let words = format!("{BACKUP} --checkpoint b/.jobs");
     for _ in 0..2 {
@@ -129,7 +129,8 @@ fn finished_jobs_of_a_lost_index_key_stop_no_backup_and_no_key_causes_a_warning(
         assert_hidden(&world);
         std::fs::remove_file(world.at("index.key")).unwrap();
     }
-    world.run(&words).succeeds().assert_says("is not encrypted");
+    world.run(&words).succeeds();
+    assert_hidden(&world);
 }
 
 #[test]

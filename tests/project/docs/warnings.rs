@@ -53,12 +53,12 @@ fn a_warning_is_found_with_a_time_and_in_a_summary_unless_it_is_expected() {
 /// Runs the nights, the checks and the recovery of the manual, with roles and an inactive tenant. The servers
 /// have this `version`, and a node for each of the `replicas`.
 fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str, replicas: usize) {
+    let settings = || Settings {
+        version: version.to_owned(),
+        ..Settings::default()
+    };
     let server = || {
-        let settings = Settings {
-            version: version.to_owned(),
-            ..Settings::default()
-        };
-        let world = World::over(settings, Store::cluster(replicas));
+        let world = World::over(settings(), Store::cluster(replicas));
         world.store().enable_roles();
         world
     };
@@ -87,16 +87,26 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
         let ended = start(command).wait().succeeds();
         assert_only(expected, &(ended.stdout + &ended.stderr), words);
     };
+    let needs_nodes = replicas > 1 && version < "1.37";
+    let nodes = 1..=if needs_nodes { replicas } else { 0 };
+    let nodes = Vec::from_iter(nodes.map(|it| World::over(settings(), main.store().node(it))));
+    let node_urls = String::from_iter(
+        nodes
+            .iter()
+            .map(|it| format!(" --node-url {}", it.sandbox.url())),
+    );
     let runbook = read("docs/howto/runbook.md");
     let restore = after(&runbook, "$ elysiactl ");
 
     run(&main, "config init --output s3://my-bucket/weaviate");
     run(
         &main,
-        "col backup --all -o s3://my-bucket/weaviate --activate-tenants --with-access --resume --verify --keep-last 7",
+        &format!(
+            "col backup --all -o s3://my-bucket/weaviate --activate-tenants --with-access --resume --verify --keep-last 7{node_urls}"
+        ),
     );
     main.store().fill("Article", 5, 4, 2);
-    run(&main, "col backup");
+    run(&main, &format!("col backup{node_urls}"));
     let prune = "backups prune --from s3://my-bucket/weaviate --keep-last 1 --force";
     run(&main, prune);
     run(&spare, "backups drill --from s3://my-bucket/weaviate");
@@ -123,10 +133,10 @@ fn the_routine_in_a_bucket_warns_only_that_cron_lacks_the_credentials() {
     assert_routine_warns_only(&expected, &format!("s3://{BUCKET}/weaviate"), "1.40.0", 1);
 }
 
-/// An old server compares its replicas slowly through one address, and cannot prove that a read has seen them all.
+/// An old cluster needs the addresses of its nodes. The spare one has none, and so compares its replicas slowly.
 #[test]
 #[ignore = "thorough"]
-fn the_routine_on_an_old_cluster_warns_only_of_slow_and_unproven_reads() {
-    let expected = ["it is not proven", "takes a request for each object"];
+fn the_routine_on_an_old_cluster_warns_only_of_slow_reads() {
+    let expected = ["takes a request for each object"];
     assert_routine_warns_only(&expected, "FOLDER", "1.32.0", 3);
 }

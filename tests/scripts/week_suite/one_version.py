@@ -77,6 +77,9 @@ def replicas(options, folder):
         cluster.start_balancer()
         application = Application(cluster, node=0)
         machine = Machine(options.program, folder / "home", cluster, node=0)
+        if application.version < (1, 37):
+            # Such a server gives no count of the majority, so a backup through one address exits 3.
+            machine.variables["ELYSIACTL_NODE_URL"] = ",".join(map(cluster.url, cluster.nodes))
         application.fill()
         application.insert_at_quorum("Article", range(OBJECTS, OBJECTS + 1000))
         nodes = [Application(cluster, node) for node in cluster.nodes]

@@ -1,8 +1,8 @@
 //! The rules of a month. They compare the servers and the files of the archives with the ledger.
 //!
-//! Only three rules read a message. If `status` exits with 0 although the recovery will not, it must have said so, and
-//! only encryption may make that vague. A recovery that takes an older backup in place of a lost one must name that. And a tenant that was damaged while it
-//! slept may stay so only if the program has said that it does not know its count.
+//! Only two rules read a message. If `status` exits with 0 although the recovery will not, it must have said so, and
+//! only encryption may make that vague. And a tenant that was damaged while it slept may stay so only if the program has
+//! said that it does not know its count.
 
 use std::collections::BTreeSet;
 
@@ -240,27 +240,6 @@ impl Month {
         )
     }
 
-    /// True if the recovery that has `ended` may take an older backup in place of a lost one, and says that it does. Only
-    /// `--activate-every` promises the last backup even then.
-    fn has_fallen_back(&self, ended: &Ended) -> bool {
-        let is_named = |name: &String| {
-            ended
-                .stderr
-                .contains(&format!("the newer `{name}` is missing"))
-        };
-        let is_promised = matches!(self.site.setup.current_treatment(), Treatment::Every(_));
-        !is_promised && self.lost_archives.iter().any(is_named)
-    }
-
-    /// Like [`Month::check_recovered`], but a recovery that has fallen back must return an older backup whole.
-    pub fn check_latest(&self, ended: &Ended, recovered: &Contents) -> Judged {
-        if self.has_fallen_back(ended) {
-            self.check_past(recovered, self.site.now(), &BTreeSet::new())
-        } else {
-            self.check_recovered(recovered, &BTreeSet::new())
-        }
-    }
-
     /// A restore with `--at` returns one whole backup of each collection that was made by then and is still there.
     fn check_past(&self, recovered: &Contents, time: i64, ignored: &BTreeSet<char>) -> Judged {
         let names = self.site.vault.names();
@@ -341,11 +320,8 @@ impl Month {
             )?;
             return Ok(ended);
         }
-        self.check_latest(&ended, &recovered)?;
-        let mut roles = &self.saved_roles - &self.site.spare.roles();
-        if self.has_fallen_back(&ended) {
-            roles = &roles & &self.earlier_roles;
-        }
+        self.check_recovered(&recovered, &none)?;
+        let roles = &self.saved_roles - &self.site.spare.roles();
         require(
             roles.is_empty(),
             "a recovery succeeds without saved roles",

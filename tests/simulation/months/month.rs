@@ -27,8 +27,6 @@ pub struct Month {
     pub sleeping: BTreeSet<Place>,
     /// The roles at the last finished backup of all collections.
     pub saved_roles: BTreeSet<String>,
-    /// The roles at the finished backup before that one.
-    pub earlier_roles: BTreeSet<String>,
     /// The time at which each archive has appeared.
     pub made: BTreeMap<String, i64>,
     /// The archives with the tag that the profile keeps.
@@ -97,7 +95,6 @@ impl Month {
             unused_number: 0,
             sleeping: BTreeSet::new(),
             saved_roles: BTreeSet::new(),
-            earlier_roles: BTreeSet::new(),
             made: BTreeMap::new(),
             held: BTreeSet::new(),
             loss: None,

@@ -156,7 +156,7 @@ impl Month {
             return Ok(());
         }
         if self.site.setup.has_roles {
-            self.earlier_roles = std::mem::replace(&mut self.saved_roles, self.site.home.roles());
+            self.saved_roles = self.site.home.roles();
         }
         let mut awake = std::mem::take(&mut self.sleeping);
         awake.retain(|it| attempt.after.get(it) == Some(&Activity::Hot));
@@ -225,7 +225,7 @@ impl Month {
         let was_empty = self.ledger.contents().is_empty();
         let ended = self.run_to_end(&self.runbook())?;
         if ended.code == Some(0) && was_empty {
-            return self.check_latest(&ended, &self.ledger.contents());
+            return self.check_recovered(&self.ledger.contents(), &BTreeSet::new());
         }
         self.follow_hints().map(drop)
     }

@@ -43,6 +43,8 @@ pub enum StoreFault {
     Late(Duration),
     /// The request is served, and the answer has this header.
     Header(&'static str, &'static str),
+    /// A range that covers the whole object is answered with 200 and without `Content-Range`, as HTTP allows.
+    IgnoresWholeRange,
 }
 
 /// What a key without the permission gets.
@@ -338,8 +340,19 @@ async fn serve(service: &Service, request: Request, fault: Option<StoreFault>) -
             answer
         }
         Some(StoreFault::HalfABody) => half(answer).await,
+        Some(StoreFault::IgnoresWholeRange) => without_whole_range(answer),
         _ => answer,
     }
+}
+
+fn without_whole_range(mut answer: Response) -> Response {
+    let text = |name: &str| answer.headers().get(name)?.to_str().ok();
+    let whole_length = text("content-range").and_then(|it| it.rsplit('/').next());
+    if whole_length.is_some() && whole_length == text("content-length") {
+        *answer.status_mut() = StatusCode::OK;
+        answer.headers_mut().remove("content-range");
+    }
+    answer
 }
 
 /// Ends the task of the connection, and with it the connection.

@@ -77,10 +77,13 @@ pub(in crate::archive) fn not_an_archive() -> Error {
     damaged("`metadata.json` does not describe an archive")
 }
 
-/// All bytes of a file of the archive.
+/// All bytes of a file of the archive. The file counts as missing only if a second reading agrees.
 pub(in crate::archive) fn read_archive_file(at: &Location, path: &str) -> Result<Vec<u8>> {
-    at.storage
-        .read_whole(&at.key_of_file(path), MAX_TRAILER_BYTES as u64)
+    let read = || {
+        at.storage
+            .read_whole(&at.key_of_file(path), MAX_TRAILER_BYTES as u64)
+    };
+    none_if_not_found(read())?.map_or_else(read, Ok)
 }
 
 /// The bytes of `manifest.json`, which only a finished folder has.

@@ -252,7 +252,7 @@ fn find_plain_list(outline: &DocumentStructure) -> Option<usize> {
 }
 
 /// True for a list such as `objects`, whose name says nothing about a collection.
-fn has_generic_name(list: &ObjectList) -> bool {
+pub(super) fn has_generic_name(list: &ObjectList) -> bool {
     match &list.path[..] {
         [name] => OBJECT_LIST_NAMES.contains(&name.as_str()),
         path => path.is_empty(),

@@ -11,9 +11,9 @@ use super::reading::ForeignFileOptions;
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::ValueOrigin;
 use crate::format::values::json::{
-    MAX_COLUMNS, is_uuid, list_first_names_for_message, short_excerpt,
+    MAX_COLUMNS, is_uuid, list_first_names_for_message, short_excerpt, unquote_if_json_string,
 };
-use crate::model::{PropertyType, stored_name};
+use crate::model::{DataType, PropertyType, stored_name};
 use crate::pipe::{decode_vector, dimensions};
 
 /// What becomes of the columns of a file.
@@ -34,6 +34,18 @@ pub(crate) struct ColumnPlan {
     /// True if any object has a vector.
     pub has_vectors: bool,
     pub advice: FlagSuggestions,
+    /// What the file leaves open about its columns and its lists.
+    pub ambiguities: Vec<Ambiguity>,
+}
+
+/// Something that a file leaves open.
+#[derive(Clone)]
+pub(crate) struct Ambiguity {
+    pub message: String,
+    /// The flag or the command that settles it.
+    pub hint: String,
+    /// True if it does not matter to a restore without vectors.
+    pub concerns_only_vectors: bool,
 }
 
 /// Flags to suggest to the user for columns that match nothing in the definition.
@@ -118,6 +130,24 @@ fn unstored_id_column_warning(name: &str) -> String {
     format!("`{shown}` is {UNSTORED_ID_COLUMN_REASON}; to keep it, {remedy}")
 }
 
+/// True if the JSON string `cell` has backslashes, and each begins an escape such as `\n` or `\\`.
+fn has_text_format_escapes(cell: &str) -> bool {
+    if !cell.contains(r"\\") {
+        return false;
+    }
+    let text = unquote_if_json_string(cell);
+    let mut letters = text.chars();
+    while letters.any(|it| it == '\\') {
+        if !matches!(
+            letters.next(),
+            Some('b' | 'f' | 'n' | 'r' | 't' | 'v' | '\\')
+        ) {
+            return false;
+        }
+    }
+    true
+}
+
 /// What the first pass has seen of each column of a file, such as its first value and its likely data type.
 #[derive(Clone, Default)]
 pub(super) struct ObservedColumns {
@@ -139,6 +169,10 @@ struct ObservedColumn {
     next_number: Option<u64>,
     /// True if a cell is `\N`.
     has_null_mark: bool,
+    /// True if a cell has backslashes, each of which may begin an escape of PostgreSQL's text format.
+    has_escapes: bool,
+    /// True if a cell of Parquet has raw bytes, also as a member of an object.
+    has_bytes: bool,
     guess: DataTypeGuess,
     /// True if the column has lists of integers that differ in length, such as those of categories.
     is_ragged: bool,
@@ -151,7 +185,7 @@ impl ObservedColumn {
         shown.unwrap_or_default()
     }
 
-    fn record_value(&mut self, value: &str) {
+    fn record_value(&mut self, value: &str, origin: ValueOrigin) {
         self.guess.widen_to_fit(value, self.context.origin);
         if self.guess != DataTypeGuess::Nothing
             && self.may_be_vector()
@@ -160,8 +194,18 @@ impl ObservedColumn {
         {
             self.is_ragged = self.dimensions != Some(value.split(',').count());
         }
-        self.has_null_mark |=
-            value == r#""\\N""# && matches!(self.context.origin, ValueOrigin::Text(_));
+        match origin {
+            ValueOrigin::Text(_) => {
+                self.has_null_mark |= value == r#""\\N""#;
+                self.has_escapes = self.has_escapes || has_text_format_escapes(value);
+            }
+            ValueOrigin::Parquet => {
+                let tags = [r#"{"$bytes":"#, r#"{"$uuid":"#];
+                let may_have_bytes = value.starts_with('{') && !value.starts_with(r#"{"$f"#);
+                self.has_bytes |= may_have_bytes && tags.iter().any(|tag| value.contains(tag));
+            }
+            _ => {}
+        }
         if let Some(next) = self.next_number
             && value != "null"
         {
@@ -194,7 +238,7 @@ impl ObservedColumns {
         let is_full = self.by_name.len() >= MAX_COLUMNS;
         match self.by_name.get_mut(name) {
             Some(column) if column.sample != "null" || value == "null" => {
-                return column.record_value(value);
+                return column.record_value(value, context.origin);
             }
             None if is_full => return,
             _ => {}
@@ -228,6 +272,8 @@ impl ObservedColumns {
             dimensions,
             next_number: Some(0),
             has_null_mark: false,
+            has_escapes: false,
+            has_bytes: false,
             is_ragged: false,
             // Only a column that may become a new property is worth the time.
             guess: match mapping.target(name, value, context).0 {
@@ -238,7 +284,7 @@ impl ObservedColumns {
                 _ => DataTypeGuess::Nothing,
             },
         };
-        column.record_value(value);
+        column.record_value(value, context.origin);
         self.by_name.insert(name.to_owned(), column);
     }
 
@@ -495,6 +541,83 @@ impl ObservedColumns {
             .collect()
     }
 
+    /// Finds a text that would keep the `\N` or the escapes of PostgreSQL's text format. Escapes count only in a table
+    /// that has `\N` somewhere, because nothing else tells that format from a table with backslashes. They do not count
+    /// in a table with commas, because programs such as ClickHouse write `\N` into CSV, which has no escapes.
+    fn undecoded_text_format(&self, mapping: &ColumnMapping) -> Option<Ambiguity> {
+        let (marked, _) = self.by_name.iter().find(|(_, it)| it.has_null_mark)?;
+        let is_misread = |name: &str, column: &ObservedColumn| {
+            let declared = mapping.property(name);
+            let keeps_mark = column.has_null_mark && declared.is_none_or(|it| !it.is_list);
+            let has_commas = column.context.origin == ValueOrigin::Text(b',');
+            mapping.is_selected(name)
+                && declared.is_none_or(|it| it.data_type == DataType::Text)
+                && (keeps_mark || column.has_escapes && !has_commas)
+        };
+        let (name, column) = self.by_name.iter().find(|(name, column)| {
+            match mapping.target(name, &column.sample, column.context) {
+                (ColumnTarget::Property(name), _) | (_, Some(name)) => is_misread(&name, column),
+                _ => false,
+            }
+        })?;
+
+        let shown = shown_column(name);
+        let message = if column.has_null_mark {
+            format!("{shown} has `\\N`, which may be a text, or the NULL of PostgreSQL and MySQL")
+        } else {
+            format!(
+                "{} has `\\N`, the NULL of PostgreSQL and MySQL, so the backslashes in {shown} may be escapes",
+                shown_column(marked)
+            )
+        };
+        Some(Ambiguity {
+            message,
+            hint:
+                "export with `COPY … (FORMAT csv, HEADER)`; if the texts are meant as they stand, \
+                   export JSON or Parquet"
+                    .to_owned(),
+            concerns_only_vectors: false,
+        })
+    }
+
+    /// The note about a table that has both `\N` and backslashes that may be escapes.
+    fn escapes_note(&self) -> Option<String> {
+        let (marked, _) = self.by_name.iter().find(|(_, it)| it.has_null_mark)?;
+        let (escaped, _) = self.by_name.iter().find(|(_, it)| it.has_escapes)?;
+        Some(format!(
+            "{} has `\\N`, the NULL of PostgreSQL and MySQL, but the backslashes in {} are not \
+             read as escapes; if they are escapes, export with `COPY … (FORMAT csv, HEADER)`",
+            shown_column(marked),
+            shown_column(escaped)
+        ))
+    }
+
+    /// Finds vectors that are raw bytes, unless the user has named the type of their numbers.
+    fn untyped_vector_bytes(&self, mapping: &ColumnMapping) -> Option<Ambiguity> {
+        if mapping.file_options.columns.vector_type.is_some() {
+            return None;
+        }
+        let (name, ..) = self
+            .targets(mapping)
+            .into_iter()
+            .find(|(_, column, target)| {
+                column.has_bytes
+                    && matches!(
+                        target,
+                        ColumnTarget::Vector | ColumnTarget::NamedVector(_) | ColumnTarget::Vectors
+                    )
+            })?;
+        Some(Ambiguity {
+            message: format!(
+                "{} has vectors as bytes, and the file does not say which type their numbers have",
+                shown_column(name)
+            ),
+            hint: "pass the type that wrote them: --vector-type f32, or f16, bf16, f64 or i8"
+                .to_owned(),
+            concerns_only_vectors: true,
+        })
+    }
+
     /// Describes what a restore does with each column. Adds to `notes` what the user may not expect, and to `doubts`
     /// what is lost.
     pub fn plan(
@@ -504,15 +627,6 @@ impl ObservedColumns {
         notes: &mut Vec<String>,
         doubts: &mut Vec<String>,
     ) -> ColumnPlan {
-        if let Some((name, _)) = self.by_name.iter().find(|(_, column)| column.has_null_mark) {
-            notes.push(format!(
-                "`{}` has `\\N`, the NULL of PostgreSQL and MySQL; in a text, `\\N` and escapes \
-                 such as `\\n` are stored as they stand; to avoid that, export with \
-                 `COPY … (FORMAT csv, HEADER)`",
-                short_excerpt(name)
-            ));
-        }
-
         let keys = if has_derived_ids {
             self.unstored_id_column(mapping)
         } else {
@@ -525,12 +639,21 @@ impl ObservedColumns {
             ));
         }
 
+        let text_format = self.undecoded_text_format(mapping);
+        if text_format.is_none() {
+            notes.extend(self.escapes_note());
+        }
+
         let mut plan = ColumnPlan {
             named: self.property_and_vector_names(mapping),
             undeclared: self.undeclared_property_types(mapping, keys),
             unstored_keys: keys
                 .filter(|it| PropertyType::is_valid_name(it, false))
                 .cloned(),
+            ambiguities: text_format
+                .into_iter()
+                .chain(self.untyped_vector_bytes(mapping))
+                .collect(),
             ..ColumnPlan::default()
         };
 
@@ -538,18 +661,6 @@ impl ObservedColumns {
         for (name, column) in &self.by_name {
             let (target, also) = mapping.target(name, &column.sample, column.context);
             let shown = shown_column(name);
-            let dimensions = column.dimensions_suffix();
-            let is_vector = matches!(target, ColumnTarget::Vector | ColumnTarget::NamedVector(_));
-
-            if is_vector
-                && column.kind == "bytes"
-                && mapping.file_options.columns.vector_type.is_none()
-            {
-                notes.push(format!(
-                    "{shown}: bytes read as f32{dimensions}; pass --vector-type if they are of \
-                     another type"
-                ));
-            }
 
             plan.properties.extend(also.clone());
             match &target {

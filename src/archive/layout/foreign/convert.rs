@@ -7,6 +7,7 @@ mod members;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
@@ -46,6 +47,8 @@ pub(super) struct Row {
     pub has_index: bool,
     /// What the header of the row's table shows about the column names of our own archives; `None` without a header.
     pub own_names: Option<ArchiveColumnRecognizer>,
+    /// The names of the columns in the header of the row's table. The row has no member for an empty cell.
+    pub header: Arc<[String]>,
 }
 
 impl Row {
@@ -256,6 +259,9 @@ impl Converter {
         of_index.is_index = true;
         parts.assign(&self.mapping, index, of_index, &mut seen)?;
         parts.assign(&self.mapping, others, context, &mut seen)?;
+        if self.mapping.file_options.marks_empty_cells && row.origin.is_table() {
+            parts.assign_empty_cells(&self.mapping, &row.header, &members, context);
+        }
         let mut within = context;
         within.is_inner = true;
         parts.assign(&self.mapping, &inner.unwrap_or_default(), within, &mut seen)?;
@@ -496,6 +502,7 @@ impl Converter {
             }
         }
 
+        let marks_empty_cells = self.mapping.file_options.marks_empty_cells;
         let exact = std::mem::take(&mut names);
         for ((column, value), name) in &parts.properties {
             if exact.contains(name) {
@@ -538,13 +545,18 @@ impl Converter {
             };
 
             match respelled.map_or_else(|| conversion.convert_to_property(value, property), Ok) {
-                Ok(converted) if converted == "null" && *value != "null" => {}
+                Ok(converted) if converted == "null" && *value != "null" && !marks_empty_cells => {}
                 Ok(converted) => all.add_raw_member(name, Some(&converted)),
                 Err(_) if !self.mapping.is_selected(name) => {}
                 Err(reason) => return Err(row.rejection_message(column, &reason)),
             }
         }
 
+        for name in &parts.empty {
+            if !exact.contains(name) && names.insert(name) {
+                all.add_raw_member(name, Some("null"));
+            }
+        }
         Ok(all.close())
     }
 

@@ -4,6 +4,7 @@ use std::io::{self, BufReader, Read as _};
 use std::sync::{Arc, OnceLock};
 
 use super::hash::OutOfOrderHasher;
+use super::opened_file::OpenedFile;
 use super::reading::ForeignFileOptions;
 use super::table;
 use crate::archive::layout::Location;
@@ -26,6 +27,7 @@ pub(super) enum InputFileFormat {
 
 pub(super) struct InputFile {
     pub at: Location,
+    pub opened: OpenedFile,
     pub syntax: InputFileFormat,
     pub codec: Codec,
     length: u64,
@@ -37,7 +39,8 @@ impl InputFile {
     /// Recognises a file by its first bytes. Refuses a known format that cannot be read, and names it in the error.
     pub fn of(at: Location, file_options: &ForeignFileOptions) -> Result<Self> {
         let codec = detect_codec(&*at.storage, &at.key)?;
-        let handle = at.storage.read(&at.key)?;
+        let handle: Arc<dyn Handle> = at.storage.read(&at.key)?.into();
+        let opened = OpenedFile::new(&at, &handle)?;
         let length = handle.length()?;
         let extension = table::extension_without_compression(&at.key);
 
@@ -47,7 +50,10 @@ impl InputFile {
         } else {
             64 << 10
         };
-        let text = Decoder::new(codec, BufReader::with_capacity(size, Stream::new(handle)))?;
+        let text = Decoder::new(
+            codec,
+            BufReader::with_capacity(size, Stream::shared(handle)),
+        )?;
         let mut start = Vec::new();
         // Those who read the text report what is wrong with it.
         let read = text.take(size as u64).read_to_end(&mut start);
@@ -89,6 +95,7 @@ impl InputFile {
         Ok(InputFile {
             name: at.key.rsplit('/').next().unwrap_or_default().to_owned(),
             at,
+            opened,
             syntax,
             codec,
             length,
@@ -153,9 +160,8 @@ impl HashedInputFiles {
 
     /// Opens a file. What is read from it is added to the hash.
     pub fn open(self: &Arc<Self>, index: usize) -> Result<HashingFileHandle> {
-        let Location { storage, key } = &self.all[index].at;
         Ok(HashingFileHandle {
-            handle: storage.read(key)?,
+            handle: self.all[index].opened.handle()?,
             files: self.clone(),
             index,
         })
@@ -180,10 +186,8 @@ impl HashedInputFiles {
             let index = self.starts.partition_point(|start| *start <= offset) - 1;
             let count = (self.starts[index + 1] - offset).min(rest.len() as u64);
             let (part, others) = rest.split_at_mut(count as usize);
-            let Location { storage, key } = &self.all[index].at;
-            storage
-                .read(key)?
-                .read_exact_at(part, offset - self.starts[index])?;
+            let handle = self.all[index].opened.handle()?;
+            handle.read_exact_at(part, offset - self.starts[index])?;
             offset += count;
             rest = others;
         }
@@ -194,7 +198,7 @@ impl HashedInputFiles {
 /// An open file of the [`HashedInputFiles`] that adds what is read to their hash. It reports the length that the file
 /// had when it was recognised.
 pub(super) struct HashingFileHandle {
-    handle: Box<dyn Handle>,
+    handle: Arc<dyn Handle>,
     files: Arc<HashedInputFiles>,
     index: usize,
 }

@@ -7,6 +7,7 @@
 //!
 //! *Foreign* means made by another program. Other modules also say it of a collection or a write.
 
+mod ambiguity;
 mod by_columns;
 mod choice;
 mod columns;
@@ -25,6 +26,7 @@ mod json_text;
 mod mapping;
 mod named_columns;
 mod objects;
+mod opened_file;
 mod outline;
 mod reading;
 mod sequence;

@@ -1,7 +1,7 @@
 //! The properties and vectors for which a file has a column, whether or not that column has values.
 //!
-//! A column exists if a header, a Parquet schema or any row names it, even as null. A merge takes an empty cell as the
-//! wish to remove a value, and an absent column as no wish at all.
+//! A column exists if a header, a Parquet schema or any row names it, even as null. A merge warns of the absent columns,
+//! and its comparisons ignore them.
 
 use std::collections::BTreeSet;
 

@@ -5,18 +5,20 @@ use std::sync::Arc;
 
 use super::convert::{Converter, Row};
 use super::json_text::JsonScanner;
+use super::opened_file::{OpenedFile, changed_file_error};
 use super::outline::ListLocation;
 use super::source::{ForeignSource, MultiFileRowReader};
 use super::text::next_object;
 use crate::archive::layout::lines::{has_room, page_from_lines, push_or_reject_wrong_class};
 use crate::archive::layout::{UnitPage, UnitReader};
 use crate::error::Result;
-use crate::format::{Lines, damaged};
+use crate::format::Lines;
 use crate::model::CollectionName;
 use crate::pipe::{Budget, Buffers, Reject};
 
 /// The objects of a foreign document, one after another.
 pub(in crate::archive) struct ForeignObjectReader {
+    source: ForeignSource,
     input: Input,
     converter: Arc<Converter>,
     places: Arc<[ListLocation]>,
@@ -48,6 +50,7 @@ impl ForeignObjectReader {
             } else {
                 Input::Json(source.open()?)
             },
+            source: source.clone(),
             converter: converter.clone(),
             places: places.clone(),
             list: 0,
@@ -70,9 +73,20 @@ impl ForeignObjectReader {
         Ok(false)
     }
 
+    /// The file that is being read, unless it is held in memory.
+    fn current_file(&self) -> Option<&OpenedFile> {
+        match &self.input {
+            Input::Json(_) => self.source.file().map(|file| &file.opened),
+            Input::Table(rows) => rows.current_file(),
+        }
+    }
+
     fn next_row(&mut self) -> Result<bool> {
         let place = loop {
             let Some(place) = self.places.get(self.list) else {
+                if let Some(file) = self.current_file() {
+                    file.check_unchanged()?;
+                }
                 return Ok(false);
             };
             if self.done < place.count {
@@ -89,7 +103,7 @@ impl ForeignObjectReader {
             }
         };
         if !is_there {
-            return Err(damaged("the document has changed since it was opened"));
+            return Err(changed_file_error());
         }
         self.done += 1;
         Ok(true)
@@ -115,10 +129,8 @@ impl ForeignObjectReader {
         }));
         Ok(())
     }
-}
 
-impl UnitReader for ForeignObjectReader {
-    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
+    fn read_page(&mut self, budget: Budget) -> Result<UnitPage> {
         let mut lines = Lines::with_capacity(budget.bytes, &self.buffers);
         let mut unreadable = Vec::new();
         while has_room(&lines, &unreadable, budget) && self.next()? {
@@ -126,6 +138,17 @@ impl UnitReader for ForeignObjectReader {
                 .map_err(|error| self.row.locate(error))?;
         }
         Ok(page_from_lines(lines, unreadable))
+    }
+}
+
+impl UnitReader for ForeignObjectReader {
+    fn take(&mut self, budget: Budget) -> Result<UnitPage> {
+        let page = self.read_page(budget);
+        // Where the check is cheap, no row of a changed file is handed out, and a torn row is not reported as damage.
+        if let Some(file) = self.current_file().filter(|it| it.is_kept_open()) {
+            file.check_unchanged()?;
+        }
+        page
     }
 
     fn skip(&mut self, count: u64) -> Result<()> {

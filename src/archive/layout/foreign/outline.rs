@@ -62,6 +62,15 @@ pub(super) struct ObjectList {
     pub findings: ObjectListStatistics,
 }
 
+/// A list whose elements are lists of numbers, as vectors are.
+#[derive(Clone)]
+pub(super) struct NumberLists {
+    /// The member names that lead to the list.
+    pub path: Vec<String>,
+    /// The number of its elements.
+    pub count: u64,
+}
+
 /// The structure of a JSON text: its lists of objects, its schema and its other members.
 #[derive(Clone, Default)]
 pub(super) struct DocumentStructure {
@@ -74,6 +83,7 @@ pub(super) struct DocumentStructure {
     pub stated_count: Option<u64>,
     pub has_seal: bool,
     pub lists: Vec<ObjectList>,
+    pub number_lists: Vec<NumberLists>,
     /// The members of the document that [`ARCHIVE_MEMBER_NAMES`] names.
     pub others: serde_json::Map<String, Value>,
     /// Members that hold neither objects nor anything else that is known.
@@ -257,8 +267,13 @@ impl DocumentStructure {
                     let is_for_objects = path
                         .first()
                         .is_some_and(|name| OBJECT_LIST_NAMES.contains(&name.as_str()));
-                    if skip_array(text)? || is_for_objects {
+                    let array = skip_array(text)?;
+                    if array.may_have_objects || is_for_objects {
                         self.skipped.push(format!("`{}`", path.join(".")));
+                    }
+                    if array.has_number_list {
+                        let count = array.count;
+                        self.number_lists.push(NumberLists { path, count });
                     }
                     Ok(())
                 }
@@ -395,18 +410,34 @@ fn with_broken_line_hint(error: Error) -> Error {
     }
 }
 
-/// Skips the rest of an array. Returns true if objects may be in it.
-fn skip_array(text: &mut JsonScanner) -> Result<bool> {
+/// What an array that is not a list of objects holds.
+#[derive(Default)]
+struct SkippedArray {
+    count: u64,
+    may_have_objects: bool,
+    /// True if an element is a list of numbers, or a list of such lists.
+    has_number_list: bool,
+}
+
+/// Skips the rest of an array.
+fn skip_array(text: &mut JsonScanner) -> Result<SkippedArray> {
     let mut value = Vec::new();
-    let mut has_objects = false;
+    let mut array = SkippedArray::default();
     loop {
         read_unchecked_value(text, &mut value)?;
-        has_objects |= value.contains(&b'{') && value.contains(&b':');
+        array.count += 1;
+        array.may_have_objects |= value.contains(&b'{') && value.contains(&b':');
+        array.has_number_list = array.has_number_list || is_number_list(&value);
         match text.peek_token()? {
             Some(b',') => text.token(b',')?,
-            _ => return text.token(b']').map(|()| has_objects),
+            _ => return text.token(b']').map(|()| array),
         }
     }
+}
+
+/// True if the JSON `value` is a list with numbers and without texts, at any depth.
+fn is_number_list(value: &[u8]) -> bool {
+    value.starts_with(b"[") && !value.contains(&b'"') && value.iter().any(u8::is_ascii_digit)
 }
 
 /// Reads a value of an array or an object into `out`. It is parsed only if no comma or closing bracket follows, because

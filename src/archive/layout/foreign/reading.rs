@@ -90,6 +90,8 @@ pub(crate) struct ForeignFileOptions {
     pub selected: Vec<String>,
     /// The `properties` of a patch: a list that replaces that of the definition, or changes by name.
     pub patched: Option<serde_json::Value>,
+    /// True to pass an empty cell on as null, so that a merge can tell it from an absent column.
+    pub marks_empty_cells: bool,
 }
 
 impl From<&Reading> for ForeignFileOptions {

@@ -10,6 +10,7 @@ use super::export::ExportedCollection;
 use super::files::{HashedInputFiles, InputFile, InputFileFormat};
 use super::folder::list_tables_and_other_files;
 use super::json_text::JsonScanner;
+use super::opened_file::OpenedFile;
 use super::reading::ForeignFileOptions;
 use super::table::{self, CsvReader};
 use super::text::{BROKEN_LINE_HINT, ListShape, next_object};
@@ -63,7 +64,7 @@ impl ForeignSource {
     }
 
     /// The only file of the source; `None` for a folder or an export.
-    fn file(&self) -> Option<&InputFile> {
+    pub fn file(&self) -> Option<&InputFile> {
         match self.kind {
             SourceKind::Folder(_) | SourceKind::Export(_) => None,
             _ => self.files.all.first(),
@@ -82,6 +83,7 @@ impl ForeignSource {
             .take(by_columns::MAX_TEXT_BYTES)
             .read_to_string(&mut text);
         let read = none_if_malformed(read.map_err(|cause| unreadable_text_error(cause, 0)))?;
+        self.files.all[0].opened.check_unchanged()?;
         let is_whole = read.is_some_and(|length| (length as u64) < by_columns::MAX_TEXT_BYTES);
         let table = read.and_then(|_| ColumnOrientedTable::parse(text));
         if is_whole && table.is_none() {
@@ -241,12 +243,24 @@ impl MultiFileRowReader {
         self.advance(row).map_err(|error| row.within_file(error))
     }
 
+    /// The file that is being read; `None` before the first row, and for a table that is held in memory.
+    pub fn current_file(&self) -> Option<&OpenedFile> {
+        if let SourceKind::ColumnOrientedTable(_) = self.source.kind {
+            return None;
+        }
+        let index = self.files.start.checked_sub(1)?;
+        Some(&self.source.files.all[index].opened)
+    }
+
     fn advance(&mut self, row: &mut Row) -> Result<bool> {
         loop {
             if let Some(reader) = &mut self.current
                 && reader.next(row)?
             {
                 return Ok(true);
+            }
+            if let Some(file) = self.current_file() {
+                file.check_unchanged()?;
             }
             let Some(index) = self.files.next() else {
                 return Ok(false);
@@ -257,6 +271,7 @@ impl MultiFileRowReader {
             }
             let reader = self.open(index)?;
             row.own_names = reader.archive_column_recognizer();
+            row.header = reader.header().into();
             self.current = Some(reader);
             if self.names.len() > MAX_COLUMNS {
                 return Err(too_many_columns_error());
@@ -289,6 +304,17 @@ impl MultiFileRowReader {
 }
 
 impl FileRowReader {
+    /// The names of the columns in the table's header; none for a file without a header.
+    fn header(&self) -> Vec<String> {
+        match self {
+            FileRowReader::Csv(table) => table.names.clone(),
+            FileRowReader::Parquet(reader) => {
+                Vec::from_iter(reader.flat_table_column_names().map(str::to_owned))
+            }
+            FileRowReader::Lines(_) | FileRowReader::ColumnOrientedTable(_) => Vec::new(),
+        }
+    }
+
     /// Recognises, from the table's header, which columns have the special names that our own archives use. `None` for
     /// a file without a header.
     fn archive_column_recognizer(&self) -> Option<ArchiveColumnRecognizer> {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::ambiguity::ambiguities_of_lists;
 use super::choice::{self, ChosenCollection, ListOwner, owner_of_list};
 use super::columns::ColumnPlan;
 use super::convert::Converter;
@@ -254,12 +255,10 @@ impl ForeignFileAnalysis {
             doubts.clone_from(&export.doubts);
             foreign.add_shards_as_tenants(export);
         }
-        let (places, mut findings, total) = take_lists_of_collection(
-            &mut outline,
-            &header.collection,
-            &file_options.columns.siblings,
-            &mut doubts,
-        )?;
+        let siblings = &file_options.columns.siblings;
+        let ambiguities = ambiguities_of_lists(&source, &outline, &header.collection, siblings);
+        let (places, mut findings, total) =
+            take_lists_of_collection(&mut outline, &header.collection, siblings, &mut doubts)?;
 
         if places.is_empty() && foreign.lacks_definition && outline.stated_count.is_none() {
             let message = "this is not an archive: it has neither a schema nor a list of objects";
@@ -278,6 +277,7 @@ impl ForeignFileAnalysis {
             &mut foreign.notes,
             &mut doubts,
         );
+        columns.ambiguities.extend(ambiguities);
         columns.has_vectors = findings.has_vectors || findings.columns.has_vectors(&mapping);
         findings.check_restorable_without_loss(&columns.advice)?;
         foreign.notes.extend(findings.derived_ids_note(&mapping));

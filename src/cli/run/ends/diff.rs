@@ -13,16 +13,17 @@ use crate::cli::flags::restore::{DEFAULT_ARCHIVE_FOLDER, is_path};
 use crate::cli::flags::servers::TargetArgs;
 use crate::cli::render::{clean, render_fields};
 use crate::cli::run::archives::hint_for_latest_without_from;
+use crate::cli::run::connect::override_node_addresses;
 use crate::cli::run::ends::{SecondSideSettings, SideArgument, SideConnector};
-use crate::cli::run::replicas::override_node_addresses;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::run_on_blocking_thread;
-use crate::commands::{self, AccessDifferences, Comparison, DiffRequest, Difference, End};
+use crate::commands::{
+    self, AccessDifferences, Comparison, DiffRequest, Difference, End, OlderCopy,
+};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::format::Part;
 use crate::retry::Policy;
-use crate::weaviate::Replicas;
 
 pub(in crate::cli::run) async fn diff(
     run: &CommandContext,
@@ -52,11 +53,13 @@ pub(in crate::cli::run) async fn diff(
 }
 
 async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome> {
-    let request = build_diff_request(run, args).await?;
+    let mut lost = Vec::new();
+    let request = build_diff_request(run, args, &mut lost).await?;
     let mut session = run.session_for_comparison()?;
     session.policy.patience = (!args.retry_for.is_zero()).then_some(args.retry_for);
     session.policy.first_contact = None;
-    let first = args.replicas.applied_over(Replicas::default())?;
+    let first = run.replicas_of_profile(&args.one, &request.one, &TargetArgs::default())?;
+    let first = args.replicas.applied_over(first)?;
     // Without a server on the first side, --node-url names the nodes of the second.
     let is_same_server = match (&request.one, &request.two) {
         (
@@ -70,6 +73,10 @@ async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome
         _ => true,
     };
     let mut nodes = Vec::new();
+    if !is_same_server || first.node_urls.is_empty() {
+        let of_profile = run.replicas_of_profile(&args.two, &request.two, &args.server)?;
+        nodes = of_profile.node_urls;
+    }
     override_node_addresses(&mut nodes, &args.target_node_url)?;
     let second = first.for_second_server(&nodes, is_same_server);
     let access = if args.with_access {
@@ -82,6 +89,10 @@ async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome
     if let Some(access) = access {
         access.add_to_comparison(&mut found, request.limit);
     }
+    let later = lost
+        .iter()
+        .map(|why| format!("what a later backup has saved, because {why}"));
+    found.left_out.extend(later);
     Ok(CommandOutcome {
         code: run.show_comparison(&found)?,
         ..CommandOutcome::default()
@@ -128,18 +139,20 @@ pub(in crate::cli::run) async fn verify_live(
         limit: MAX_PRINTED_DIFFERENCES,
         skip_inactive: args.skip_inactive,
     };
-    let found = commands::verify_live_with_replicas(
-        &session,
-        &request,
-        &args.replicas.applied_over(Replicas::default())?,
-    )
-    .await?;
+    let replicas = run.replicas_of_profile(&name, &request.two, &TargetArgs::default())?;
+    let replicas = args.replicas.applied_over(replicas)?;
+    let found = commands::verify_live_with_replicas(&session, &request, &replicas).await?;
     run.show_comparison(&found)
 }
 
-async fn build_diff_request(run: &CommandContext, args: &DiffArgs) -> Result<DiffRequest> {
-    let one = resolve_side_argument(run, args, &args.one).await?;
-    let two = resolve_side_argument(run, args, &args.two).await?;
+/// Builds the request of `col diff`. Adds the sides that stand in for a lost archive to `lost`.
+async fn build_diff_request(
+    run: &CommandContext,
+    args: &DiffArgs,
+    lost: &mut Vec<OlderCopy>,
+) -> Result<DiffRequest> {
+    let one = resolve_side_argument(run, args, &args.one, lost).await?;
+    let two = resolve_side_argument(run, args, &args.two, lost).await?;
     if let (Some(flag), SideArgument::Archive(_)) = (args.server.given(), &two) {
         return Err(Error::new(
             Kind::Usage,
@@ -175,6 +188,7 @@ async fn resolve_side_argument(
     run: &CommandContext,
     args: &DiffArgs,
     word: &str,
+    lost: &mut Vec<OlderCopy>,
 ) -> Result<SideArgument> {
     let is_latest = word.starts_with("latest:")
         && matches!(
@@ -191,9 +205,11 @@ async fn resolve_side_argument(
         let session = run.read_only_session()?;
         let from = destination(from)?;
         let exactly = word.to_owned();
-        let found =
-            run_on_blocking_thread(move || commands::find_exactly(&session, &from, &exactly));
-        if let Some(path) = found.await? {
+        let found = run_on_blocking_thread(move || {
+            commands::find_exactly_with_stand_ins(&session, &from, &exactly)
+        });
+        if let (Some(path), stand_ins) = found.await? {
+            lost.extend(stand_ins.older_copies.into_values());
             return Ok(SideArgument::Archive(path));
         }
     }

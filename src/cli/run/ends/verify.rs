@@ -5,12 +5,15 @@ use std::path::Path;
 use super::diff;
 use crate::api::Outcomes;
 use crate::cli::exit::ExitCode;
+use crate::cli::flags::backups::destination;
 use crate::cli::flags::compare::VerifyArgs;
+use crate::cli::flags::restore::is_latest;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, Outcome};
+use crate::commands::{self, OlderCopy, Outcome, StandIns};
 use crate::count::{counted, grouped};
-use crate::error::Result;
+use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::printed::{PrintedCommand, Verb};
 
 pub(in crate::cli::run) async fn verify(
     run: &CommandContext,
@@ -18,21 +21,55 @@ pub(in crate::cli::run) async fn verify(
 ) -> Result<CommandOutcome> {
     if args.files == ["-"] {
         return run
-            .with_stdin_archive(async |file| verify_all(run, args, &[file]).await)
+            .with_stdin_archive(async |file| {
+                verify_all(run, args, &[file], &StandIns::default()).await
+            })
             .await;
     }
-    let files = run.find_archives(&args.files, args.from.as_deref()).await?;
-    verify_all(run, args, &files).await
+    let found = run.find_archives_and_stand_ins(&args.files, args.from.as_deref());
+    match found.await {
+        Ok((files, stand_ins)) => verify_all(run, args, &files, &stand_ins).await,
+        Err(error) => Err(Box::pin(explain_failed_search(run, args, error)).await?),
+    }
+}
+
+/// Returns the `error` of the search for the archives, or a failed check if `latest` means one that is lost.
+async fn explain_failed_search(
+    run: &CommandContext,
+    args: &VerifyArgs,
+    error: Error,
+) -> Result<Error> {
+    let Some(from) = &args.from else {
+        return Ok(error);
+    };
+    if error.kind() != Kind::NotFound || !args.files.iter().all(|it| is_latest(it)) {
+        return Ok(error);
+    }
+    let words = args.files.iter();
+    let names = words.filter_map(|it| it.strip_prefix("latest:"));
+    let names = Vec::from_iter(names.map(str::to_owned));
+    let session = run.session_for_archive_selection()?;
+    let from = destination(from)?;
+    commands::run_on_blocking_thread(move || {
+        Ok(commands::as_loss_of_last_archive(
+            &session, &from, &names, error,
+        ))
+    })
+    .await
 }
 
 async fn verify_all(
     run: &CommandContext,
     args: &VerifyArgs,
     files: &[String],
+    stand_ins: &StandIns,
 ) -> Result<CommandOutcome> {
     let mut all = Outcomes::default();
     for file in files {
-        let outcome = verify_one(run, args, file).await;
+        let outcome = match stand_ins.older_copies.get(Path::new(file)) {
+            Some(older) => Err(lost_newest_archive_error(older, file)),
+            None => verify_one(run, args, file).await,
+        };
         let outcome = outcome.map(|code| Outcome {
             exit_code: code.0,
             ..Outcome::default()
@@ -43,6 +80,16 @@ async fn verify_all(
         }
     }
     Ok(all.into())
+}
+
+/// The error for `latest` if the newest archive is lost, so that the word would mean the `older` one at `path`.
+fn lost_newest_archive_error(older: &OlderCopy, path: &str) -> Error {
+    let name = &older.taken.collection;
+    let message = format!("the newest archive of `{name}` is lost: {older}");
+    Error::new(Kind::Difference, message).with_hint(format!(
+        "put an intact copy in its place and verify it by its path, or back `{name}` up again; to check the older archive, run `{}`",
+        PrintedCommand::of(Verb::Verify, path)
+    ))
 }
 
 async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Result<ExitCode> {

@@ -125,6 +125,9 @@ async fn send(url: &Url) -> std::result::Result<(), String> {
         // Loading the certificates of the system takes longer than the request.
         builder = builder.tls_certs_only(Vec::new());
     }
+    if crate::proxy::is_this_machine(url) {
+        builder = builder.no_proxy();
+    }
     let client = builder.build().map_err(|cause| innermost_cause(&cause))?;
     let reply = client.get(url.clone()).send().await;
     let mut reply = reply.map_err(|cause| innermost_cause(&cause))?;

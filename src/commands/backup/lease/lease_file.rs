@@ -6,16 +6,13 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::short_name;
-use crate::catalog::HiddenFile;
+pub(super) use crate::catalog::LEASE;
 use crate::error::Result;
 use crate::job::JobId;
 use crate::journal::{Holder, Process};
 use crate::model::CollectionName;
 use crate::storage::Storage;
 use crate::storage::small_file::{read_bytes, rfc3339};
-
-/// The lease of a job. Its stem is `COLLECTION.JOB`.
-pub(super) const LEASE: HiddenFile = HiddenFile { suffix: "lease" };
 
 /// The maximum size of a lease file, in bytes.
 const LONGEST: u64 = 4 << 10;

@@ -15,7 +15,7 @@ use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::presence::TenantStateTracker;
 use crate::commands::session::Session;
 use crate::error::Result;
-use crate::format::ObjectConversion;
+use crate::format::{ObjectConversion, ProtectedParts};
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Key, Renames, Times};
 use crate::pipe::TenantMove;
@@ -44,6 +44,8 @@ pub(crate) struct CopiedPart<'a> {
     /// True if the copy has merged into an existing collection, so that the target may hold objects that the source
     /// lacks.
     pub merged: bool,
+    /// The parts that existing objects keep wherever the source says nothing about them.
+    pub protected: Arc<ProtectedParts>,
     pub is_kept: IsKept<'a>,
     /// The start of the copy, in Unix milliseconds by the source's clock.
     pub began: i64,
@@ -96,6 +98,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
     let judge = CopyJudge {
         rejected: part.rejected,
         merged: part.merged,
+        protected: part.protected,
         is_kept: part.is_kept,
         computed: ComputedVectors {
             names: one.definition.computed_vectors()?,
@@ -132,6 +135,7 @@ struct CopyJudge<'a> {
     computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
+    protected: Arc<ProtectedParts>,
     is_kept: IsKept<'a>,
     began: i64,
     cut_over: Option<(i64, i64)>,
@@ -153,6 +157,10 @@ pub(crate) fn has_seen_source_change(found: &Comparison) -> bool {
 impl Judge for CopyJudge<'_> {
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
+    }
+
+    fn parts_target_may_keep(&self) -> Option<&ProtectedParts> {
+        (!self.protected.is_empty()).then_some(&*self.protected)
     }
 
     /// Decides how a difference between target and source counts. After a cut-over, both had the same ids, so a missing

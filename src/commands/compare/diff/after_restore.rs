@@ -5,6 +5,7 @@
 //! counted by that reason and is not a loss. The other comparisons permit deletions, so they explain nothing.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::end::InspectedEnd;
@@ -18,6 +19,7 @@ use crate::commands::listing::versions::Version;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::session::Session;
 use crate::error::Result;
+use crate::format::ProtectedParts;
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Definition, Key, Renames, Times};
 use crate::sync::Mutex;
@@ -42,6 +44,8 @@ pub(crate) struct RestoredPart<'a> {
     /// True if the restore has merged into an existing collection, which may therefore hold objects that the archive
     /// lacks.
     pub merged: bool,
+    /// The parts that existing objects keep wherever the archive says nothing about them.
+    pub protected: Arc<ProtectedParts>,
     pub is_kept: IsKept<'a>,
     /// For a finished job, the time from which every write is that of another program, in Unix milliseconds by the
     /// server's clock. An object that was updated since may differ from the archive.
@@ -67,6 +71,7 @@ pub(crate) async fn verify_restore_activating_tenants(
     let judge = RestoreJudge {
         rejected: std::mem::take(&mut part.rejected),
         merged: part.merged,
+        protected: part.protected.clone(),
         is_kept: part.is_kept,
         ended: part.ended,
         computed: ComputedVectors {
@@ -244,6 +249,7 @@ struct RestoreJudge<'a> {
     computed: ComputedVectors,
     rejected: BTreeSet<Key>,
     merged: bool,
+    protected: Arc<ProtectedParts>,
     is_kept: IsKept<'a>,
     ended: Option<i64>,
 }
@@ -255,6 +261,10 @@ impl Judge for RestoreJudge<'_> {
 
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
+    }
+
+    fn parts_target_may_keep(&self) -> Option<&ProtectedParts> {
+        (!self.protected.is_empty()).then_some(&*self.protected)
     }
 
     fn classify_difference(&self, change: Change, key: &Key, times: Option<Times>) -> Judgement {
@@ -296,6 +306,7 @@ mod tests {
         let judge = |merged| RestoreJudge {
             rejected: BTreeSet::from([Key::of(ObjectId::from_u128(9))]),
             merged,
+            protected: Arc::default(),
             is_kept: &|_, _, _| false,
             ended: None,
             computed: ComputedVectors::default(),

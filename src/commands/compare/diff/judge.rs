@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::late_writes::LackingObjects;
 use super::report::Change;
-use crate::format::Part;
+use crate::format::{Part, ProtectedParts};
 use crate::model::{Key, Times};
 
 /// The decision whether a difference in one object counts as a real difference, has a known reason, or is ignored.
@@ -65,7 +65,17 @@ pub(super) trait Judge: Sync {
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         None
     }
+
+    /// Returns the parts of the target's objects that a merge has left alone wherever its source says nothing about
+    /// them. [`ComputedVectors::is_target_first`] says which end is the target.
+    fn parts_target_may_keep(&self) -> Option<&ProtectedParts> {
+        None
+    }
 }
+
+/// The reason for a difference that consists of [`Judge::parts_target_may_keep`].
+pub(super) const KEEPS_UNSTATED_PARTS: &str =
+    "objects that keep a value or a vector which the merged data lacks";
 
 /// The vectors that the modules of a target compute for objects that arrive without them.
 #[derive(Default)]

@@ -69,7 +69,7 @@ pub(crate) async fn verify_live_with_replicas(
         progress: StageProgress::unrecorded(),
     };
     let is_source = two.definition.name()? == archive.header().collection;
-    let found = compare_ends(session, one, two, &wanted, &StrictJudge).await?;
+    let mut found = compare_ends(session, one, two, &wanted, &StrictJudge).await?;
     // Only a comparison with the archive's own source is recorded, because a collection that was restored from the
     // archive equals it, whatever it lacks.
     if found.exit_code() == 0
@@ -80,6 +80,10 @@ pub(crate) async fn verify_live_with_replicas(
         session.warn(&format!(
             "the comparison is not recorded beside the archive: {error}"
         ));
+    }
+    if archive.unmeasured_replicas_reason().is_some() {
+        let unknown = "objects that only other replicas had during the backup";
+        found.left_out.push(unknown.to_owned());
     }
     Ok(found)
 }

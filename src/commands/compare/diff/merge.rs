@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::judge::{ComputedVectors, Judge, Judgement};
+use super::judge::{ComputedVectors, Judge, Judgement, KEEPS_UNSTATED_PARTS};
 use super::reading::{EntryKind, HashedObject, HashedPage, ReadTask, Stop};
 use super::steps::StepRecorder;
 use crate::archive::Selection;
@@ -16,7 +16,7 @@ use crate::commands::compare::diff::report::{Change, Counts, Difference, MAX_LIS
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
 use crate::error::Result;
 use crate::event::{Event, Reporter};
-use crate::format::{ContentCollector, ObjectContent, Part, Shape, Tallies};
+use crate::format::{ContentCollector, ObjectContent, Part, ProtectedParts, Shape, Tallies};
 use crate::model::{Key, Times};
 
 /// One end of a comparison as a stream of hashed objects in key order, with the counts of what it has read.
@@ -57,6 +57,29 @@ impl Side {
             contents.entry(key).or_insert(content);
         }
         Ok(contents)
+    }
+
+    /// Parses those `wanted` objects of the current page that have `protected` parts about which the `source` says
+    /// nothing, and returns their contents without these parts.
+    fn parse_stated_parts(
+        &self,
+        source: &Side,
+        protected: &ProtectedParts,
+        wanted: &BTreeSet<Key>,
+    ) -> Result<BTreeMap<Key, ObjectContent>> {
+        let (Some(stored), Some(incoming)) = (&self.page, &source.page) else {
+            return Ok(BTreeMap::new());
+        };
+        let partial = protected.names_in_partial_objects(&*incoming.objects, wanted)?;
+        if partial.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let mut collector = ContentCollector::new(self.shape.clone(), |_: &Key| true);
+        let hidden = protected.walk_stated_parts(&*stored.objects, &partial, &mut collector)?;
+        let contents = collector.finish().into_iter();
+        Ok(contents
+            .filter(|(key, _)| hidden.contains_key(key))
+            .collect())
     }
 }
 
@@ -133,7 +156,7 @@ pub(super) struct Merge<'a> {
     /// The listed objects on the current pages whose differing properties and vectors are not yet known, each with its
     /// index in `shown`.
     pending: BTreeMap<Key, usize>,
-    /// Objects on the current pages that may differ only in computed vectors, with their times.
+    /// Objects on the current pages that may differ only in computed vectors or in unstated parts, with their times.
     undecided: BTreeMap<Key, [Option<Times>; 2]>,
 }
 
@@ -173,7 +196,7 @@ impl<'a> Merge<'a> {
             }
             if let Some(key) = page_end {
                 // Finish the objects of this page now, because reading the next object drops it.
-                self.classify_computed_vector_differences()?;
+                self.classify_undecided_differences()?;
                 self.add_difference_details()?;
                 let (one, two) = self.sides.streams();
                 let read = [one.tallies.count(), two.tallies.count()];
@@ -235,21 +258,19 @@ impl<'a> Merge<'a> {
             }
             Pair::Both(one, two) => (Change::Different, [Some(one.times), Some(two.times)]),
         };
-        if change == Change::Different
-            && self
-                .judge
-                .vectors_target_may_compute()
-                .is_some_and(|it| !it.names.is_empty())
-        {
+        let computed = self.judge.vectors_target_may_compute();
+        let may_be_explained = computed.is_some_and(|it| !it.names.is_empty())
+            || self.judge.parts_target_may_keep().is_some();
+        if change == Change::Different && may_be_explained {
             self.undecided.insert(key, times);
         } else {
             self.classify_and_count_difference(change, key, times);
         }
     }
 
-    /// Decides for each differing object on the current pages whether only computed vectors differ, and counts it as
-    /// explained or as different.
-    fn classify_computed_vector_differences(&mut self) -> Result<()> {
+    /// Decides for each differing object on the current pages whether only computed vectors and unstated parts differ,
+    /// and counts it as explained or as different.
+    fn classify_undecided_differences(&mut self) -> Result<()> {
         let undecided = std::mem::take(&mut self.undecided);
         if undecided.is_empty() {
             return Ok(());
@@ -257,22 +278,66 @@ impl<'a> Merge<'a> {
         let Some(computed) = self.judge.vectors_target_may_compute() else {
             return Ok(());
         };
-        let parts = self.differing_properties_and_vectors(&undecided.keys().cloned().collect())?;
+        let keys = undecided.keys().cloned().collect();
+        let keeping = self.keys_equal_in_stated_parts(&keys, computed)?;
+        let parts = if computed.names.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.differing_properties_and_vectors(&keys)?
+        };
         let are_computed = |parts: &Vec<Part>| {
             !parts.is_empty() && parts.iter().all(|it| computed.is_target_added_vector(it))
         };
+
         for (key, times) in undecided {
-            if parts.get(&key).is_some_and(are_computed) {
-                *self
-                    .counts
-                    .explained
-                    .entry(ComputedVectors::WHY)
-                    .or_default() += 1;
+            let why = if parts.get(&key).is_some_and(are_computed) {
+                ComputedVectors::WHY
+            } else if keeping.contains(&key) {
+                KEEPS_UNSTATED_PARTS
             } else {
                 self.classify_and_count_difference(Change::Different, key, times);
-            }
+                continue;
+            };
+            *self.counts.explained.entry(why).or_default() += 1;
         }
         Ok(())
+    }
+
+    /// Those `wanted` objects on the current pages that have parts in the target about which the source says nothing,
+    /// and that differ in nothing else but `computed` vectors.
+    fn keys_equal_in_stated_parts(
+        &self,
+        wanted: &BTreeSet<Key>,
+        computed: &ComputedVectors,
+    ) -> Result<BTreeSet<Key>> {
+        let Some(protected) = self.judge.parts_target_may_keep() else {
+            return Ok(BTreeSet::new());
+        };
+        let (mut source, mut target) = self.sides.streams();
+        if computed.is_target_first {
+            std::mem::swap(&mut source, &mut target);
+        }
+        let stored = target.parse_stated_parts(source, protected, wanted)?;
+        if stored.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+
+        let mut equal = BTreeSet::new();
+        for (key, incoming) in source.parse_wanted_objects(wanted)? {
+            let parts = match stored.get(&key) {
+                Some(stored) if computed.is_target_first => stored.parts_that_differ(&incoming),
+                Some(stored) => incoming.parts_that_differ(stored),
+                None => continue,
+            };
+            let counts = |part: &Part| {
+                is_difference_within_selection(part, &self.selection)
+                    && !computed.is_target_added_vector(part)
+            };
+            if !parts.iter().any(counts) {
+                equal.insert(key);
+            }
+        }
+        Ok(equal)
     }
 
     /// Returns, for each `wanted` object on the current pages, the selected properties and vectors in which the two

@@ -10,28 +10,39 @@ use crate::error::Result;
 use crate::job::Cursor;
 use crate::model::Key;
 use crate::pipe::{Nothing, Page, Reject};
-use crate::weaviate::{CollectionEraser, CollectionSink, ObjectChangeKind, ReferenceSink};
+use crate::weaviate::{
+    CollectionEraser, CollectionSink, ObjectChangeKind, ReferenceSink, is_inactive_tenant_message,
+};
 
 /// Copies and deletes given objects in the target outside of the engine's passes, using the current schemas of source
 /// and target.
 pub(in crate::commands::copy) struct Copier {
     pub comparison: Comparison,
     objects: CollectionSink,
-    references: Option<ReferenceSink>,
-    /// The sink for references whose targets may come later; `None` if `references` serves for those too.
-    early_references: Option<ReferenceSink>,
+    /// `None` if the job writes no references to this target.
+    references: Option<ReferenceSinks>,
     /// True if each written object is read back at once, for `--verify`. A later check could not tell a difference from
     /// a change by an application.
     verifies: bool,
     has_ttl: bool,
 }
 
+/// The sinks with which a [`Copier`] writes references.
+struct ReferenceSinks {
+    /// Writes the lists of stored objects, whatever is missing.
+    lists: ReferenceSink,
+    /// Writes the lists of stored objects, unless a target is missing.
+    early_lists: ReferenceSink,
+    /// Writes objects together with their references.
+    whole: CollectionSink,
+}
+
 /// Whether the job has written the objects to which a page refers.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::commands::copy) enum ReferredObjects {
     /// An object that is missing now stays missing.
     AreWritten,
-    /// Later pages may have them. An object is then reported as unlinked if an append would outdate its indexes.
+    /// Later pages may have them. An object with a missing target is then reported, and must be written again.
     MayFollow,
 }
 
@@ -54,13 +65,18 @@ impl Copier {
         let has_references =
             !member.request.skip_references && !now.target.references()?.is_empty();
         let sinks = member.build_sink_factory(&now.source, &now.target)?;
-        let references = has_references.then(|| sinks.reference_sink());
-        let early = has_references.then(|| sinks.reference_sink()).transpose()?;
+        let mut references = None;
+        if has_references {
+            references = Some(ReferenceSinks {
+                lists: sinks.reference_sink()?,
+                early_lists: sinks.reference_sink()?.postponing_missing_targets(),
+                whole: sinks.object_sink_with_references()?,
+            });
+        }
         Ok(Copier {
-            early_references: early.and_then(ReferenceSink::postponing_missing_targets),
             comparison,
             objects: sinks.object_sink_without_references()?,
-            references: references.transpose()?,
+            references,
             verifies: member.request.verify || member.is_to_be_verified()?,
             has_ttl: now.target.has_ttl()?,
         })
@@ -70,9 +86,9 @@ impl Copier {
         self.references.is_some()
     }
 
-    /// True if [`ReferredObjects::MayFollow`] leaves objects without references that must be written again.
-    pub fn postpones_references(&self) -> bool {
-        self.early_references.is_some()
+    /// True if the target computes vectors from those of the objects to which an object refers.
+    pub fn has_centroid_vectors(&self) -> bool {
+        !self.comparison.target.shape.centroids.vectors.is_empty()
     }
 
     /// Reads the objects with these sorted keys from the source, and writes them to the target.
@@ -92,30 +108,91 @@ impl Copier {
         member: &CollectionCopy<'_>,
         page: Page,
     ) -> Result<BatchOutcome> {
-        self.write_page_referring_to(member, page, ReferredObjects::AreWritten)
-            .await
+        let incomplete = self
+            .write_objects_then_lists(member, &page, ReferredObjects::AreWritten)
+            .await?;
+        self.verify_written_page(&page, incomplete).await
     }
 
-    /// Like [`Copier::write_page`], for a page whose references may lead to objects that are written later.
-    pub async fn write_page_referring_to(
+    /// Like [`Copier::write_page`], but the `existing` objects are never without their references, because each is
+    /// overwritten together with them. Only if the target refuses that, and no target may follow, is the object
+    /// written before its lists.
+    pub async fn write_page_keeping_references(
         &self,
         member: &CollectionCopy<'_>,
         page: Page,
+        existing: &BTreeSet<Key>,
         referred: ReferredObjects,
     ) -> Result<BatchOutcome> {
-        let references = match (referred, &self.early_references) {
-            (ReferredObjects::MayFollow, Some(early)) => Some(early),
-            _ => self.references.as_ref(),
-        };
+        let mut settled = BTreeSet::new();
+        let mut refused = Vec::new();
+        let whole = page.only(|key| existing.contains(key));
+        if let Some(sinks) = &self.references
+            && !whole.keys.is_empty()
+        {
+            let policy = &self.comparison.policy;
+            let target = &member.target;
+            let write =
+                target.write_objects_with_references(policy, &sinks.whole, &sinks.lists, &whole);
+            let stored = Box::pin(write).await?;
+            // The failed request may have stored a centroid without indexing it. The server indexes only a changed
+            // vector, and a centroid changes only with the references.
+            if !(stored.was_repeated && self.has_centroid_vectors()) {
+                settled.extend(whole.keys);
+            }
+            for reject in stored.refused {
+                // No call of the server writes a reference into an inactive tenant.
+                if referred == ReferredObjects::MayFollow
+                    || is_inactive_tenant_message(&reject.reason)
+                {
+                    settled.insert(reject.key.clone());
+                    refused.push(reject);
+                } else {
+                    settled.remove(&reject.key);
+                }
+            }
+        }
+
+        let rest = page.only(|key| !settled.contains(key));
+        let mut incomplete = IncompleteObjects::default();
+        if !rest.keys.is_empty() {
+            incomplete = self
+                .write_objects_then_lists(member, &rest, referred)
+                .await?;
+        }
+        incomplete.refused.extend(refused);
+        self.verify_written_page(&page, incomplete).await
+    }
+
+    /// Writes the objects of a page without their references, and then their lists.
+    async fn write_objects_then_lists(
+        &self,
+        member: &CollectionCopy<'_>,
+        page: &Page,
+        referred: ReferredObjects,
+    ) -> Result<IncompleteObjects> {
+        let lists = self.references.as_ref().map(|sinks| match referred {
+            ReferredObjects::AreWritten => &sinks.lists,
+            ReferredObjects::MayFollow => &sinks.early_lists,
+        });
         let policy = &self.comparison.policy;
-        let mut written = page.times()?;
+        member
+            .target
+            .write_objects_and_references(policy, &self.objects, lists, page)
+            .await
+    }
+
+    /// Returns what became of the objects of a written page. With `--verify`, it reads the complete ones back.
+    async fn verify_written_page(
+        &self,
+        page: &Page,
+        incomplete: IncompleteObjects,
+    ) -> Result<BatchOutcome> {
         let IncompleteObjects {
             mut refused,
             unlinked,
-        } = member
-            .target
-            .write_objects_and_references(policy, &self.objects, references, &page)
-            .await?;
+        } = incomplete;
+        let mut written = page.times()?;
         let rejected: BTreeSet<&Key> = refused.iter().chain(&unlinked).map(|it| &it.key).collect();
         written.retain(|(key, _)| !rejected.contains(key));
         if self.verifies && !written.is_empty() {
@@ -123,7 +200,7 @@ impl Copier {
             keys.sort();
             let altered = self
                 .comparison
-                .find_mismatches_after_write(&page, &keys, self.has_ttl)
+                .find_mismatches_after_write(page, &keys, self.has_ttl)
                 .await?;
             written.retain(|(key, _)| altered.binary_search(key).is_err());
             refused.extend(altered.into_iter().map(|key| Reject {

@@ -7,10 +7,11 @@
 //! Rejected objects are tried again after each pass: they may have needed a new property, or a new object to refer to.
 //!
 //! A pass covers the active tenants. `inactive` takes the others through it, and `blocked` decides which tenants need
-//! another pass while writes are blocked.
+//! another pass while writes are blocked. `spared` keeps a merge from erasing what only the target has.
 
 mod blocked;
 mod inactive;
+mod spared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +30,7 @@ use crate::commands::listing::keys::Keys;
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::assurance::{ReadCompletenessCheck, StaleReplicaCheck};
 use crate::commands::live::handle::Fields;
-use crate::commands::receiver::alias_in_use_error;
+use crate::commands::receiver::{TargetObjectReader, alias_in_use_error};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::Bounds;
@@ -75,6 +76,8 @@ pub(super) struct CatchUp<'a> {
     finished: BTreeSet<Tenant>,
     /// The objects that only the target has, and that the current pass has not deleted.
     kept: ChangesByTenant,
+    /// Finds the objects that a merge must not overwrite; `None` if the job protects nothing.
+    existing: Option<Box<TargetObjectReader>>,
     current: PassResult,
     done: CaughtUp,
 }
@@ -107,6 +110,7 @@ impl<'a> CatchUp<'a> {
             tenants: SourceTenants::default(),
             finished: BTreeSet::new(),
             kept: ChangesByTenant::new(),
+            existing: None,
             current: PassResult::default(),
             done: facts.catch_up_result().cloned().unwrap_or_default(),
         })
@@ -358,11 +362,20 @@ impl<'a> CatchUp<'a> {
         if !new.is_empty() {
             now.target = member.add_properties_to_target(&new).await?;
         }
-        let comparison = Comparison {
+        let mut comparison = Comparison {
             copied: Some(self.copied.clone()),
             rejected: self.rejected.keys().cloned().collect(),
             ..member.build_comparison(&now, &self.compared)?
         };
+        if member.job_created_target(self.facts)? {
+            comparison.protected = Arc::default();
+        }
+        self.existing = None;
+        if !comparison.protected.is_empty() {
+            let sinks = member.build_sink_factory(&now.source, &now.target)?;
+            let reader = sinks.existing_objects_reader(member.target.rules.with_vectors)?;
+            self.existing = Some(Box::new(reader));
+        }
         Copier::new(member, &now, comparison)
     }
 
@@ -497,7 +510,7 @@ impl<'a> CatchUp<'a> {
             return Ok(());
         }
         self.copied.set_version_of_keys(keys, Version::Uncertain)?;
-        let copied = copier.copy_objects(self.member, keys).await?;
+        let copied = erased(self.copy_unless_erasing(copier, keys)).await?;
         self.current.copied += copied.written.len() as u64;
         self.is_stuck |= !copied.refused.is_empty();
         for key in keys {

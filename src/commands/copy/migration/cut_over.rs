@@ -389,7 +389,7 @@ async fn check_and_prepare_targets(
         let is_replicated = member.source.checks_replicas(&member.request.collection);
         member
             .source_assurance_recorder()
-            .record_and_warn_if_unproven(is_replicated.then_some(ReplicaReadGuarantee::Proven))?;
+            .record(is_replicated.then_some(ReplicaReadGuarantee::Proven))?;
         switches |= member.alias_to_switch()?.is_some();
     }
     if switches {

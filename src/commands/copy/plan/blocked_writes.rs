@@ -28,7 +28,7 @@ pub(in crate::commands::copy) async fn set_estimated_block_time(
     for planned in &*group {
         let source = &planned.ends.source;
         let name = &planned.request.collection;
-        check_completeness_provable(session, source, name, "--block-writes").await?;
+        check_completeness_provable(session, source, name, "--block-writes", true).await?;
         time = time.saturating_add(estimate_last_pass_time(session, planned).await?);
     }
     group.iter_mut().for_each(|it| it.blocked_for = Some(time));

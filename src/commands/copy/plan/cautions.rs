@@ -17,8 +17,7 @@ use crate::model::is_same_setting;
 impl CollectionPlan {
     /// Chooses the vectors that are not copied: those that only the target has, and with `--revectorize` those of an
     /// old model. A resumed job keeps its `recorded` choice, so that a collection never gets vectors of two models.
-    /// Returns the names of the vectors that only the target has and that the job may erase, each with words for the
-    /// objects that lack it.
+    /// Returns the names of the vectors that only the target has, each with words for the objects that lack it.
     pub fn choose_omitted_vectors(
         &mut self,
         recorded: Option<BTreeSet<String>>,
@@ -40,7 +39,6 @@ impl CollectionPlan {
             VectorModelChange::find_all(source, &self.target.fitted.definition, there, false)?;
         let lacking = there.map_or(Ok(Vec::new()), |it| vectors_missing_in_source(source, it))?;
         let mut left_out = BTreeSet::from_iter(lacking.clone());
-        let kept = rules.vectors_kept_by_selection(&left_out, target)?;
         self.target.cautions.extend(centroids);
 
         // A sync leaves out no single vectors, because all syncs of a standby must agree and its record holds only
@@ -67,9 +65,27 @@ impl CollectionPlan {
 
         Ok(lacking
             .into_iter()
-            .filter(|it| !kept.vectors.contains(it))
             .map(|it| (it, "any object".to_owned()))
             .collect())
+    }
+
+    /// Adds cautions to the plan that say what a flag lets overwritten objects lose. `lacking` is the result of
+    /// [`Self::choose_omitted_vectors`].
+    pub async fn add_overwrite_cautions(
+        &mut self,
+        session: &Session,
+        lacking: Vec<(String, String)>,
+    ) -> Result<()> {
+        let Some(there) = self.target.schema_to_merge_into() else {
+            return Ok(());
+        };
+        let source = &self.ends.found.definition;
+        let protected = self
+            .request
+            .protected_parts(source, there, &self.selection.left_out)?;
+        self.target
+            .add_overwrite_cautions(session, &protected, lacking)
+            .await
     }
 
     /// Adds cautions to the plan that say which vectors `--revectorize` computes. For a standby, only the first sync

@@ -1,6 +1,5 @@
 //! The plan of a copy, as the user sees it.
 
-mod absent_vectors;
 pub(super) mod blocked_writes;
 mod cautions;
 pub(super) mod dry_run;

@@ -1,10 +1,12 @@
-//! Changes a standby as the scan has found necessary: properties and tenants, then objects, at last the states of
-//! tenants and aliases.
+//! Changes a standby as the scan has found necessary: settings, properties and tenants, then objects, at last the
+//! states of tenants and aliases.
 //!
 //! This module changes the schema, the tenants and the aliases, and saves the result. `windows` does the step between.
 
+mod centroids;
 mod objects;
 mod order;
+mod settings;
 mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,11 +16,13 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::Synced;
 use crate::commands::copy::job_settings::CHANGES_STANDBYS;
 use crate::commands::copy::migration::batch::Copier;
+use crate::commands::copy::sync::SyncOutcome;
 use crate::commands::copy::sync::activation::tenant_names;
 use crate::commands::copy::sync::record;
 use crate::commands::copy::sync::scan::Scan;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
+use crate::commands::listing::versions::Versions;
 use crate::commands::live::source::Inactive;
 use crate::commands::live::tenants::inactive::TENANTS_CREATED_AT_ONCE;
 use crate::commands::live::tenants::presence::fetch_visible_tenants;
@@ -32,6 +36,8 @@ use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::Reject;
 use crate::sync::Mutex;
 use crate::weaviate::{TenantState, TenantStatus};
+pub(super) use centroids::has_centroids_of_centroids;
+use settings::SettingSender;
 pub(super) use windows::sync_objects;
 
 /// Applies the differences that a scan has found to one standby, so that it equals its source.
@@ -42,6 +48,8 @@ pub(super) struct StandbyUpdater<'a> {
     scan: Scan,
     copier: Copier,
 
+    /// The objects that must be copied again, once every new object to which they may refer is written.
+    postponed: Versions,
     /// The objects that could not be copied, with the reasons.
     rejected: Mutex<BTreeMap<Key, String>>,
     /// The objects that lack only references to objects that the source does not have either. Each sync checks them
@@ -49,6 +57,8 @@ pub(super) struct StandbyUpdater<'a> {
     dangling: Mutex<BTreeSet<Key>>,
     /// The number of objects that the standby had, and that the source has deleted since the scan.
     vanished: AtomicU64,
+    /// True if the sync has changed the standby's time to live. The old one may have deleted objects since the scan.
+    has_new_time_to_live: bool,
     done: Mutex<&'a mut Synced>,
 }
 
@@ -62,7 +72,7 @@ enum TakenAlias {
 }
 
 impl<'a> StandbyUpdater<'a> {
-    /// Records that the sync begins to change a standby, and gives the standby the properties and the tenants of its
+    /// Records that the sync begins to change a standby, and gives the standby the properties, tenants and settings of its
     /// source. Returns the updater that then copies and deletes its objects.
     pub async fn start_syncing_schema_and_tenants(
         member: &'a CollectionCopy<'a>,
@@ -96,15 +106,18 @@ impl<'a> StandbyUpdater<'a> {
             ));
         }
 
+        // The schema no longer identifies the standby, because its settings change, and the server adds new members of
+        // nested objects to it by itself.
+        let guard = &target.guard;
+        guard.update_and_save_marks(|marks| marks.definition = None)?;
+        // The settings come first, because a new property may name a new preset of stop words.
+        let sender = SettingSender::new(member, &mut standby);
+        let has_new_time_to_live = Box::pin(sender.send_lacking_settings()).await?;
         let new = standby.properties_missing_in_standby()?;
         if !new.is_empty() {
             standby.now.target = member.add_properties_to_target(&new).await?;
+            guard.update_and_save_marks(|marks| marks.definition = None)?;
         }
-        // The schema no longer identifies the standby, because the server adds new members of nested objects to it by
-        // itself.
-        target
-            .guard
-            .update_and_save_marks(|marks| marks.definition = None)?;
 
         delete_and_create_tenants(member, &standby, &deleted, &created).await?;
         for tenant in &deleted {
@@ -127,9 +140,11 @@ impl<'a> StandbyUpdater<'a> {
         Ok(StandbyUpdater {
             copier: Copier::new(member, &standby.now, standby.build_comparison(&[])?)?,
 
+            postponed: standby.record.create_temporary_key_file()?,
             rejected: Mutex::default(),
             dangling: Mutex::default(),
             vanished: AtomicU64::new(0),
+            has_new_time_to_live,
             done: Mutex::new(done),
             member,
             standby,
@@ -138,8 +153,8 @@ impl<'a> StandbyUpdater<'a> {
     }
 
     /// Ends the sync of one standby: sets the states of its tenants, creates its aliases, and saves its record and the
-    /// result.
-    pub async fn finish_and_save_record(mut self) -> Result<()> {
+    /// result. Returns whether the standby needs another scan.
+    pub async fn finish_and_save_record(mut self) -> Result<SyncOutcome> {
         let member = self.member;
         member.require_same_ends().await?;
 
@@ -148,13 +163,16 @@ impl<'a> StandbyUpdater<'a> {
             |it: TenantPair| it.treatment == Treatment::Follow && !it.needs_source_activation();
         let active = self.standby.tenants_where(is_active);
         Box::pin(member.train_standby_compression(&self.standby.now.target, active)).await?;
+        let sender = SettingSender::new(member, &mut self.standby);
+        self.has_new_time_to_live |= Box::pin(sender.send_lacking_settings()).await?;
 
         member.record_missing_replicas()?;
         member
             .source_assurance_recorder()
-            .record_and_warn_if_unproven(self.scan.assurance)?;
+            .record(self.scan.assurance)?;
 
         let mut left_out = self.sync_aliases().await?;
+        left_out.extend(self.describe_lacking_settings());
         left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);
         let is_wanted = |it: TenantPair| {
             it.source == Some(TenantStatus::Cold) && member.request.inactive == Inactive::Skip
@@ -181,10 +199,14 @@ impl<'a> StandbyUpdater<'a> {
 
         let rejected = std::mem::take(&mut *self.rejected.lock());
         let searches = member.target.search_verdict_with_notes(&mut Vec::new())?;
-        if rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete {
-            self.standby.record.about.synced = Some(self.standby.started);
+        let is_complete =
+            rejected.is_empty() && left_out.is_empty() && searches == Verdict::Complete;
+        let about = &mut self.standby.record.about;
+        if is_complete && !self.has_new_time_to_live {
+            about.synced = Some(self.standby.started);
         }
-        self.standby.record.about.is_promoted = false;
+        about.lacking_settings = Some(self.standby.settings.lacking_paths());
+        about.is_promoted = false;
         self.standby.record.save()?;
 
         let mut done = self.done.lock();
@@ -195,12 +217,13 @@ impl<'a> StandbyUpdater<'a> {
             .collect();
         done.left_out = left_out;
         done.tenants_skipped = skipped.len() as u64;
-        Ok(())
-    }
-
-    /// True if the standby still has a tenant that the source deleted during this pass.
-    pub fn has_source_deleted_tenant(&self) -> bool {
-        self.standby.has_stale_tenant
+        Ok(
+            if self.standby.has_stale_tenant || self.has_new_time_to_live {
+                SyncOutcome::Outdated
+            } else {
+                SyncOutcome::Settled
+            },
+        )
     }
 
     /// Activates each tenant of the standby that is active in the source, and deactivates the others.

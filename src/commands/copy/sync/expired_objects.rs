@@ -1,7 +1,6 @@
 //! Tells the objects that have expired in the source from those that were deleted there.
 //!
-//! The time to live is the one that the source had at the last sync, so one that is set by mistake does not empty the
-//! standby.
+//! The time to live is the last one that a sync has accepted, so one that is set by mistake does not empty the standby.
 
 use std::sync::Arc;
 
@@ -17,13 +16,13 @@ use crate::pipe::Selection;
 use crate::weaviate::MAX_CLOCK_SKEW_MS;
 
 impl Standby<'_> {
-    /// Returns the rule that says which objects of the source may have expired by now; `None` if it had no time to live
-    /// at the last sync.
+    /// Returns the rule that says which objects of the source may have expired by now; `None` if no time to live is
+    /// accepted.
     pub fn source_expiry_rule(&self) -> Result<Option<TimeToLiveRule<'_>>> {
         let passed = (Timestamp::now().as_second() - self.started) * 1_000;
         TimeToLiveRule::from_schema_at_time(
             self.source_time + passed + MAX_CLOCK_SKEW_MS,
-            &self.record.about.source_definition,
+            &self.expiry.now,
         )
     }
 
@@ -38,7 +37,7 @@ impl Standby<'_> {
             return Ok(0);
         };
         let record = &self.record;
-        if TimeToLiveRule::expires_by_date_property(&record.about.source_definition)? {
+        if TimeToLiveRule::expires_by_date_property(&self.expiry.now)? {
             let expired = Arc::new(expiry.narrow_selection_to_expired(Selection::default())?);
             let page = comparison.target.read_objects(keys).await?;
             // The standby may have deleted some of them already.

@@ -52,10 +52,7 @@ impl<'a> CheckedStandbyKeys<'a> {
             return standby.record.standby.add(suspects);
         }
         let keys: Vec<Key> = suspects.into_iter().map(|(key, _)| key).collect();
-        standby
-            .read_hashes_refusing_foreign_changes(self.comparison, &keys)
-            .await
-            .map(drop)
+        standby.refuse_foreign_changes(self.comparison, &keys).await
     }
 
     /// True if the standby has the tenant of this object, but that tenant is not being listed.

@@ -18,6 +18,7 @@ mod settings;
 mod standby;
 pub(super) mod stopped_job;
 mod tenants;
+mod time_to_live;
 
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
@@ -41,7 +42,7 @@ use record::{Appender, StandbyDescription, StandbyRecord};
 use standby::Standby;
 
 /// The most times that a sync starts again because tenants of a source were deleted or deactivated while they were
-/// read, or because all witnesses of a source were rewritten.
+/// read, because all witnesses of a source were rewritten, or because a standby has got another time to live.
 const MAX_RESTARTS: u32 = 3;
 
 /// Scans a standby for a dry run, and adds to the plan what a sync would change. Fails where the real sync would refuse
@@ -198,7 +199,8 @@ pub(super) async fn sync_standbys(group: &mut [Participant<'_>]) -> Result<()> {
         let before = renewals();
         match Box::pin(scan_and_update_standbys(&members, &mut results)).await {
             Ok(SyncOutcome::Settled) if renewals() == before => break,
-            // Scan again. That tells an import from a source that was restored, and finds the deleted tenants.
+            // Scan again. That tells an import from a source that was restored, and finds the deleted tenants
+            // and the expired objects.
             Ok(_) => {}
             Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
             Err(error) => return Err(add_standby_state_to_error(error)),
@@ -238,14 +240,15 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
 }
 
 /// Whether the standbys need another scan after one scan and its writes.
+#[derive(PartialEq, Eq)]
 enum SyncOutcome {
     Settled,
-    /// A standby still has a tenant that its source has deleted meanwhile.
-    WithStaleTenants,
+    /// A standby still has a tenant that its source has deleted meanwhile, or may lack objects that its earlier time to
+    /// live has deleted since the scan.
+    Outdated,
 }
 
-/// Scans all standbys, and applies the changes of their sources if all pass their checks. The outcome says whether
-/// a standby still has a tenant that its source has deleted meanwhile.
+/// Scans all standbys, and applies the changes of their sources if all pass their checks.
 async fn scan_and_update_standbys(
     members: &[&CollectionCopy<'_>],
     results: &mut [Synced],
@@ -253,6 +256,15 @@ async fn scan_and_update_standbys(
     let mut scanned = Vec::new();
     for member in members {
         let mut standby = Standby::open_for_running_job(member).await?;
+        if apply::has_centroids_of_centroids(member, members)? {
+            // The passes of the first sync compute them in the order of the ids, and so did every sync of earlier
+            // releases. So every object is compared once.
+            if !member.is_standby {
+                standby.record.source.clear()?;
+            } else if standby.record.about.lacking_settings.is_none() {
+                standby.has_silent_changes = true;
+            }
+        }
         let scan = standby.find_differences().await?;
         standby.check_max_deletes(&scan.counts.losses, 0)?;
         scanned.push((*member, standby, scan));
@@ -264,17 +276,13 @@ async fn scan_and_update_standbys(
         );
     }
     apply::sync_objects(&mut followers).await?;
-    let is_stale = followers
-        .iter()
-        .any(StandbyUpdater::has_source_deleted_tenant);
+    let mut outcome = SyncOutcome::Settled;
     for follower in followers {
-        follower.finish_and_save_record().await?;
+        if follower.finish_and_save_record().await? == SyncOutcome::Outdated {
+            outcome = SyncOutcome::Outdated;
+        }
     }
-    Ok(if is_stale {
-        SyncOutcome::WithStaleTenants
-    } else {
-        SyncOutcome::Settled
-    })
+    Ok(outcome)
 }
 
 fn add_standby_state_to_error(error: Error) -> Error {

@@ -64,6 +64,15 @@ pub(super) struct StandbyDescription {
     /// True if a sync has found that another program has written to the standby, and no sync has finished since.
     #[serde(default)]
     pub is_promoted: bool,
+    /// The paths of the source's settings that the standby should have and may lack; `None` if no sync has looked.
+    #[serde(default)]
+    pub lacking_settings: Option<BTreeSet<String>>,
+    /// The source's schema before its time to live was changed to delete more, while the standby keeps its own.
+    #[serde(default)]
+    pub accepted_expiry: Option<Definition>,
+    /// True if the standby's own time to live may have deleted objects that no scan has missed yet.
+    #[serde(default)]
+    pub may_lack_expired: bool,
 }
 
 impl StandbyDescription {
@@ -87,6 +96,9 @@ impl StandbyDescription {
             synced: None,
             last_created: None,
             is_promoted: false,
+            lacking_settings: None,
+            accepted_expiry: None,
+            may_lack_expired: false,
         })
     }
 

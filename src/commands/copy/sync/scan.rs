@@ -9,6 +9,7 @@ use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_int
 use crate::commands::copy::sync::foreign_changes::CheckedStandbyKeys;
 use crate::commands::copy::sync::losses::Losses;
 use crate::commands::copy::sync::record::{Appender, StandbyRecord};
+use crate::commands::copy::sync::settings::SettingRemedy;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
 use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
@@ -192,7 +193,9 @@ impl Standby<'_> {
                     &mut counts,
                 ))
                 .await?;
-                if matches!(scan.assurance, None | Some(ReplicaReadGuarantee::Proven)) {
+                if matches!(scan.assurance, None | Some(ReplicaReadGuarantee::Proven))
+                    || assurance == Some(ReplicaReadGuarantee::Unmeasured)
+                {
                     scan.assurance = assurance;
                 }
                 scan.counts = counts;
@@ -443,8 +446,8 @@ impl Standby<'_> {
         self.tenants_where(|it| it.treatment == Treatment::Follow && it.standby.is_none())
     }
 
-    /// Adds to a plan the time of the last complete sync, and the objects, tenants and properties that this sync would
-    /// change in the standby.
+    /// Adds to a plan the time of the last complete sync, and the objects, tenants, properties and settings that this
+    /// sync would change in the standby.
     pub fn add_changes_to_plan(&self, scan: &Scan, plan: &mut Plan) -> Result<()> {
         if let Some(time) = self.record.about.last_complete_sync() {
             plan.field("last complete sync", time);
@@ -472,6 +475,15 @@ impl Standby<'_> {
                 new.describe_names_and_types(),
                 new.names(),
             );
+        }
+        let lacking = self.settings.lacking.iter();
+        let (sent, kept): (Vec<_>, Vec<_>) =
+            lacking.partition(|it| matches!(it.remedy, SettingRemedy::Send(_)));
+        for (what, settings) in [("settings to change", sent), ("settings not synced", kept)] {
+            let each = Vec::from_iter(settings.iter().map(|it| it.describe()));
+            if !each.is_empty() {
+                plan.typed(what, each.join("; "), each);
+            }
         }
         Ok(())
     }

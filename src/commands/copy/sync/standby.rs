@@ -8,15 +8,20 @@ use jiff::Timestamp;
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, End, vectors_target_may_compute};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
-use crate::commands::copy::collection_plan::CollectionPlan;
+use crate::commands::copy::collection_plan::{CollectionPlan, derive_wanted_schema};
 use crate::commands::copy::sync::record::{START_OVER, StandbyDescription, StandbyRecord};
-use crate::commands::copy::sync::settings::first_changed_source_setting;
+use crate::commands::copy::sync::settings::{
+    Schemas, SettingChanges, without_unsupported_settings,
+};
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
+use crate::commands::copy::sync::time_to_live::AcceptedExpiry;
 use crate::commands::listing::versions::Version;
 use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::lookup;
 use crate::commands::live::tenants::presence;
-use crate::commands::receiver::{ContentHasher, Contents, MissingProperties, TimeToLiveRule};
+use crate::commands::receiver::{
+    ContentHasher, Contents, MissingProperties, TimeToLiveRule, adapt_schema_to_version,
+};
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
@@ -37,6 +42,8 @@ pub(super) struct Standby<'a> {
     /// The record of earlier syncs from this standby to its source, which exists after a failover.
     pub opposite: Option<StandbyRecord>,
     pub now: Definitions,
+    pub settings: SettingChanges,
+    pub expiry: AcceptedExpiry,
     selection: Selection,
     /// The tenants of source and standby, each with what the sync does with it. A collection without tenants has only
     /// [`Tenant::NONE`].
@@ -56,6 +63,13 @@ pub(super) struct Standby<'a> {
     shards: [Vec<String>; 2],
 }
 
+/// Whether an object that an interrupted sync has written can still change through that write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum InterruptedWrites {
+    AreFinished,
+    MayContinue,
+}
+
 impl<'a> Standby<'a> {
     pub async fn open_for_running_job(member: &'a CollectionCopy<'a>) -> Result<Self> {
         let ends = [&member.source, &member.target.client];
@@ -65,6 +79,7 @@ impl<'a> Standby<'a> {
             &member.request,
             ends,
             &member.target.renames,
+            &member.target.version,
             Some(folder),
         )
         .await?;
@@ -89,6 +104,7 @@ impl<'a> Standby<'a> {
             &planned.request,
             ends,
             &planned.target.renames,
+            &planned.target.version,
             None,
         )
         .await
@@ -99,6 +115,7 @@ impl<'a> Standby<'a> {
         request: &'a CopyOptions,
         [source, target]: [&'a Arc<Client>; 2],
         renames: &'a Renames,
+        target_version: &str,
         folder: Option<&'a JobFolder>,
     ) -> Result<Self> {
         let record = StandbyRecord::open(session, request, [source, target])?;
@@ -122,13 +139,20 @@ impl<'a> Standby<'a> {
             }
         };
 
+        let now = Definitions {
+            source: one.definition,
+            target: two.definition,
+        };
+        let settings = find_setting_changes(request, renames, target_version, &record.about, &now)?;
+        let expiry = choose_accepted_expiry(request, &record.about, &now, &settings)?;
+
         let mut standby = Standby {
             opposite: StandbyRecord::open_for_reverse_sync(session, request, [source, target])?,
             has_silent_changes: false,
             has_stale_tenant: false,
             selection: TimeToLiveRule::narrow_selection_to_unexpired(
                 selection,
-                &one.definition,
+                &now.source,
                 source_time,
             )?,
             tenants: tenants::pair_tenants_by_name(
@@ -138,11 +162,10 @@ impl<'a> Standby<'a> {
             ),
             is_source_new: have_shards_changed(&record.about.source_shards, &one.shards),
             shards: [one.shards, two.shards],
-            now: Definitions {
-                source: one.definition,
-                target: two.definition,
-            },
             started: started.as_second(),
+            now,
+            settings,
+            expiry,
             session,
             request,
             source,
@@ -231,7 +254,7 @@ impl<'a> Standby<'a> {
     }
 
     /// Fails if the standby was re-created, has a tenant that no sync has created, or no longer fits the source's
-    /// schema. Warns about settings that have changed in the source.
+    /// schema. Warns about a changed setting of the source that the standby does not need.
     pub fn check_identity_and_schema(&self) -> Result<()> {
         let about = &self.record.about;
         if have_shards_changed(&about.standby_shards, &self.shards[1]) {
@@ -267,11 +290,7 @@ impl<'a> Standby<'a> {
                 .with_hint("select all its tenants, and pass --activate-tenants"));
         }
 
-        if let Some(first) = first_changed_source_setting(
-            &about.source_definition,
-            &self.now.source,
-            &self.now.target,
-        )? {
+        if let Some(first) = &self.settings.ignored {
             self.session.warn(&format!(
                 "a setting of `{source}` has changed, and `{name}` does not follow it: {first}"
             ));
@@ -339,7 +358,13 @@ impl<'a> Standby<'a> {
         if self.are_recorded_versions_unreliable()? {
             self.record.source.clear()?;
         }
+        let is_unlisted = |it: &TenantPair| it.standby.is_some() && !it.lists_standby;
         let about = &mut self.record.about;
+        // The time to live may be turned off before the next scan, which must still expect expired objects.
+        about.may_lack_expired = self.now.target.has_ttl()?
+            || about.may_lack_expired && self.tenants.values().any(is_unlisted);
+        about.lacking_settings = Some(self.settings.lacking_paths());
+        about.accepted_expiry.clone_from(&self.expiry.next);
         about.source_address = self.source.address().to_owned();
         about.standby_address = self.target.address().to_owned();
         about.source_definition = self.now.source.clone();
@@ -441,8 +466,35 @@ impl<'a> Standby<'a> {
         comparison: &Comparison,
         keys: &[Key],
     ) -> Result<Contents> {
+        self.read_and_record_own_changes(comparison, keys, InterruptedWrites::AreFinished)
+            .await
+    }
+
+    /// Like [`Standby::read_hashes_refusing_foreign_changes`], for a scan. The server may still be appending a list of
+    /// an interrupted sync, so the object keeps its intent until it is copied.
+    pub async fn refuse_foreign_changes(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+    ) -> Result<()> {
+        let writes = if self.now.target.references()?.is_empty() {
+            InterruptedWrites::AreFinished
+        } else {
+            InterruptedWrites::MayContinue
+        };
+        self.read_and_record_own_changes(comparison, keys, writes)
+            .await
+            .map(drop)
+    }
+
+    async fn read_and_record_own_changes(
+        &self,
+        comparison: &Comparison,
+        keys: &[Key],
+        writes: InterruptedWrites,
+    ) -> Result<Contents> {
         let found = self.read_content_hashes(comparison, keys).await?;
-        let expires = self.now.target.has_ttl()?;
+        let expires = self.now.target.has_ttl()? || self.record.about.may_lack_expired;
 
         let mut late = Vec::new();
         let mut rewritten = Vec::new();
@@ -465,6 +517,9 @@ impl<'a> Standby<'a> {
                 }
                 None => expected.intent == Some(Version::Uncertain) || expires,
             };
+            if is_own && content.is_some() && writes == InterruptedWrites::MayContinue {
+                continue;
+            }
             if !is_own
                 && self.syncs_tenant(&key.tenant)
                 && version.is_some()
@@ -515,6 +570,47 @@ impl<'a> Standby<'a> {
         }
         foreign_write_error(&self.request.name, self.target, why)
     }
+}
+
+/// Decides what a sync does about the settings of a standby whose server has this `version`.
+fn find_setting_changes(
+    request: &CopyOptions,
+    renames: &Renames,
+    version: &str,
+    about: &StandbyDescription,
+    now: &Definitions,
+) -> Result<SettingChanges> {
+    let reshape = &request.reshape;
+    let mut wanted = derive_wanted_schema(request, &now.source, renames)?;
+    if request.force_schema {
+        wanted.definition = without_unsupported_settings(&wanted.definition, version)?;
+    }
+    let schemas = Schemas {
+        recorded: &reshape.schema_with_renames_applied(&about.source_definition)?,
+        source: &reshape.schema_with_renames_applied(&now.source)?,
+        wanted: &adapt_schema_to_version(&wanted.definition, version)?.definition,
+        standby: &now.target,
+    };
+    SettingChanges::find(&schemas, about.lacking_settings.as_ref())
+}
+
+/// Chooses the time to live by which a sync tells expired objects from deleted ones.
+fn choose_accepted_expiry(
+    request: &CopyOptions,
+    about: &StandbyDescription,
+    now: &Definitions,
+    settings: &SettingChanges,
+) -> Result<AcceptedExpiry> {
+    let reshape = &request.reshape;
+    let standby = reshape.schema_with_renames_undone(&now.source, &now.target)?;
+    // An earlier release, or a first sync that was resumed, may have recorded a time to live that the standby never got.
+    let last = if about.lacking_settings.is_none() && settings.holds_back_time_to_live() {
+        &standby
+    } else {
+        let accepted = about.accepted_expiry.as_ref();
+        accepted.unwrap_or(&about.source_definition)
+    };
+    AcceptedExpiry::choose(last, &now.source, &standby)
 }
 
 /// The error for a standby that another program has written to.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::needed::UnfinishedJobs;
+use super::run_marks::mark_deleted_newest_archives;
 use super::{Fate, PrunePlan, PruneRequest};
 use crate::catalog::{self, Group, Removal};
 use crate::commands::inventory::archived::Archived;
@@ -47,6 +48,13 @@ pub fn prune(
         session.warn(&format!(
             "no archive of `{}` is deleted, because another process is deleting its archives; run `elysiactl backups prune` again",
             group.collection
+        ));
+    }
+
+    // A full disk must not prevent the deletion that frees it.
+    if let Err(error) = mark_deleted_newest_archives(session, &*storage, plan) {
+        session.warn(&format!(
+            "the deleted archives count as lost until the next backup: {error}"
         ));
     }
 

@@ -6,6 +6,7 @@
 mod deletion;
 mod needed;
 mod plan;
+mod run_marks;
 
 use std::path::PathBuf;
 

@@ -1,6 +1,6 @@
 //! Protects a target collection that applications reach through an alias while its restore or copy is unfinished.
 //!
-//! A job overwrites the objects of a collection that it has created without reading them first, and a restart deletes
+//! In a collection that it has created, a job overwrites the objects of an interrupted batch, and a restart deletes
 //! that collection. Both would lose what applications have written through an alias. So each job records which aliases
 //! it expects, and this module refuses a resume, a restart or `--remove-target` that could lose such writes. Moving an
 //! alias is the task of the `switch` module.

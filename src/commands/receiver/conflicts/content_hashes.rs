@@ -10,9 +10,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::commands::receiver::AbsentColumns;
 use crate::error::Result;
-use crate::format::{Digester, Shape};
+use crate::format::{Digester, PartNames, ProtectedParts, Shape};
 use crate::model::{Beacon, Definition, Key, Times};
 use crate::pipe::{Vector, Visit, Walk};
 
@@ -35,12 +34,26 @@ pub(in crate::commands) struct HashedContent {
     /// True if the object has a vector that was left out of the hashes because of [`ContentHasher::hidden_vectors`].
     #[serde(skip)]
     has_hidden_vectors: bool,
-    /// Those of the [`ContentHasher::protected`] columns in which the object has a value. `None` if no column is
-    /// protected, or if the object could not be read.
+    /// The [`ContentHasher::protected`] parts that the object names.
     #[serde(skip)]
-    protected: Option<Box<AbsentColumns>>,
+    named: PartNames,
+    /// True if the object says nothing about some protected part.
+    #[serde(skip)]
+    is_partial: bool,
+    /// Set for an existing object that has parts about which the source's object says nothing.
+    #[serde(skip)]
+    unstated: Option<Box<UnstatedParts>>,
     #[serde(skip)]
     pub times: Times,
+}
+
+/// An existing object, divided by what the source's object with the same key states.
+#[derive(Clone)]
+struct UnstatedParts {
+    /// The values and vectors that overwriting the object would erase.
+    erased: PartNames,
+    /// The object without its unstated parts.
+    rest: HashedContent,
 }
 
 /// The content hashes of several objects, by the key of each object.
@@ -54,20 +67,33 @@ pub(in crate::commands) enum ContentMatch {
     /// computed from them. Objects are in this state between the objects pass and the references pass.
     LacksReferences,
     Different,
-    /// The existing object differs, and overwriting it would erase a value in a [`ContentHasher::protected`] column.
+    /// The existing object differs, and overwriting it would erase a [`ContentHasher::protected`] part.
     Protected,
 }
 
 impl HashedContent {
     /// Compares this object, which the job would write, with the one that exists in the target. Creation and update
-    /// times are ignored, and so are computed vectors that only the existing object has.
+    /// times are ignored, and so are computed vectors that only the existing object has, and its unstated parts.
     pub fn compare_with_existing(&self, existing: &HashedContent) -> ContentMatch {
+        let mut found = self.compare_hashes(existing);
+        if found == ContentMatch::Different
+            && let Some(unstated) = &existing.unstated
+        {
+            found = self.compare_hashes(&unstated.rest);
+        }
+        if found == ContentMatch::Different && self.would_erase_protected_parts(existing) {
+            return ContentMatch::Protected;
+        }
+        found
+    }
+
+    fn compare_hashes(&self, existing: &HashedContent) -> ContentMatch {
         let has_others = self
             .others
             .iter()
             .all(|(name, it)| existing.others.get(name) == Some(it));
         if !self.equals_except_missing_references(existing) || !has_others {
-            return self.kind_of_difference(existing);
+            return ContentMatch::Different;
         }
         let has_vectors = self.computed.is_subset(&existing.computed);
         if has_vectors && existing.references.len() == self.references.len() {
@@ -75,30 +101,31 @@ impl HashedContent {
         } else if has_vectors || existing.computed.is_subset(&self.computed) {
             ContentMatch::LacksReferences
         } else {
-            self.kind_of_difference(existing)
-        }
-    }
-
-    /// Says whether an `existing` object that differs from this one is protected. One that could not be read may have
-    /// values in any column.
-    fn kind_of_difference(&self, existing: &HashedContent) -> ContentMatch {
-        let is_unread = self.protected.is_some() && existing.protected.is_none();
-        if is_unread || self.erased_columns(existing).is_some() {
-            ContentMatch::Protected
-        } else {
             ContentMatch::Different
         }
     }
 
-    /// The protected columns in which only the `existing` object has a value; `None` if there are none.
-    pub(super) fn erased_columns(&self, existing: &HashedContent) -> Option<AbsentColumns> {
-        let ours = self.protected.as_ref()?;
-        let theirs = existing.protected.as_ref()?;
-        let erased = AbsentColumns {
-            properties: &theirs.properties - &ours.properties,
-            vectors: &theirs.vectors - &ours.vectors,
-        };
+    /// True if writing this object would erase a protected part of the `existing` one. An object that could not be read
+    /// may have any part.
+    pub(super) fn would_erase_protected_parts(&self, existing: &HashedContent) -> bool {
+        let is_unread = existing.hash == [0; 32];
+        self.is_partial && is_unread || existing.erased_parts().is_some()
+    }
+
+    /// The protected parts that this existing object would lose if it were overwritten; `None` if there are none.
+    pub fn erased_parts(&self) -> Option<&PartNames> {
+        let erased = &self.unstated.as_ref()?.erased;
         (!erased.is_empty()).then_some(erased)
+    }
+
+    /// True if the object says nothing about some protected part.
+    pub(super) fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
+    /// Makes the unstated parts of this existing object count as differences.
+    pub fn drop_protection(&mut self) {
+        self.unstated = None;
     }
 
     pub fn has_references(&self) -> bool {
@@ -231,9 +258,8 @@ pub(in crate::commands) struct ContentHasher {
     /// The paths of the properties that only the target's schema has, and whose values the job must not erase. Each is
     /// hashed separately.
     pub others: BTreeSet<String>,
-    /// The columns that the source lacks, and whose values the job must not erase. Their properties are hashed like
-    /// `others`, and their vectors must be among the `hidden_vectors`.
-    pub protected: AbsentColumns,
+    /// The parts of existing objects that the job erases only if the source says that they are empty.
+    pub protected: Arc<ProtectedParts>,
 }
 
 impl ContentHasher {
@@ -246,7 +272,7 @@ impl ContentHasher {
             references: BTreeSet::new(),
             computed: BTreeSet::new(),
             others: BTreeSet::new(),
-            protected: AbsentColumns::default(),
+            protected: Arc::default(),
         }
     }
 
@@ -262,15 +288,41 @@ impl ContentHasher {
     /// Hashes each of the `objects`, and returns the contents by key. If a key occurs more than once, its last object
     /// counts.
     pub fn hash_objects(&self, objects: &dyn Walk) -> Result<HashMap<Key, HashedContent>> {
-        let mut hasher = HashingVisitor {
-            digester: Digester::new(self.shape.clone()),
-            list_digester: Digester::new(self.shape.clone()),
-            settings: self,
-            object: None,
-            contents: HashMap::new(),
-        };
+        let mut hasher = HashingVisitor::new(self);
         objects.walk(&mut hasher)?;
         Ok(hasher.contents)
+    }
+
+    /// Hashes the target's `objects` like [`Self::hash_objects`], and finds in each the protected parts about which its
+    /// `incoming` object says nothing.
+    pub fn hash_existing_objects<'c>(
+        &self,
+        objects: &dyn Walk,
+        incoming: impl Fn(&Key) -> Option<&'c HashedContent>,
+    ) -> Result<Contents> {
+        let mut contents = self.hash_objects(objects)?;
+        let mut partial = HashMap::new();
+        for (key, stored) in &contents {
+            if let Some(ours) = incoming(key)
+                && self.protected.leaves_unstated(&ours.named, &stored.named)
+            {
+                partial.insert(key.clone(), ours.named.clone());
+            }
+        }
+        if partial.is_empty() {
+            return Ok(contents);
+        }
+
+        let mut stated = HashingVisitor::new(self);
+        let protected = &self.protected;
+        for (key, erased) in protected.walk_stated_parts(objects, &partial, &mut stated)? {
+            if let Some(content) = contents.get_mut(&key)
+                && let Some(rest) = stated.contents.remove(&key)
+            {
+                content.unstated = Some(Box::new(UnstatedParts { erased, rest }));
+            }
+        }
+        Ok(contents)
     }
 }
 
@@ -286,9 +338,19 @@ struct HashingVisitor<'a> {
     contents: HashMap<Key, HashedContent>,
 }
 
-impl HashingVisitor<'_> {
-    /// Hashes the property `name` separately if it has a value at this `path` of property names. Returns true if so.
-    fn hash_other_value(&mut self, path: &str, name: &str, json: &str) -> bool {
+impl<'a> HashingVisitor<'a> {
+    fn new(settings: &'a ContentHasher) -> Self {
+        HashingVisitor {
+            digester: Digester::new(settings.shape.clone()),
+            list_digester: Digester::new(settings.shape.clone()),
+            settings,
+            object: None,
+            contents: HashMap::new(),
+        }
+    }
+
+    /// Hashes the property `name` separately if it has a value at this `path` of property names.
+    fn hash_other_value(&mut self, path: &str, name: &str, json: &str) {
         let mut names = path.split('.');
         if names.next() == Some(name)
             && let Some((_, content)) = &mut self.object
@@ -297,15 +359,7 @@ impl HashingVisitor<'_> {
         {
             let hash = blake3::hash(value.to_string().as_bytes());
             content.others.insert(path.to_owned(), hash.into());
-            return true;
         }
-        false
-    }
-
-    /// The protected columns in which the current object has shown a value so far.
-    fn protected_values(&mut self) -> Option<&mut AbsentColumns> {
-        let (_, content) = self.object.as_mut()?;
-        content.protected.as_deref_mut()
     }
 
     /// Adds the list of references in property `name` to the content of the current object. A null counts as no list.
@@ -326,7 +380,6 @@ impl Visit for HashingVisitor<'_> {
     fn object(&mut self, key: &Key, times: Times) -> Result<()> {
         let content = HashedContent {
             times,
-            protected: (!self.settings.protected.is_empty()).then(Box::default),
             ..HashedContent::default()
         };
         self.object = Some((key.clone(), content));
@@ -335,13 +388,9 @@ impl Visit for HashingVisitor<'_> {
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
         let settings = self.settings;
-        if settings.protected.properties.contains(name) {
-            if self.hash_other_value(name, name, json)
-                && let Some(filled) = self.protected_values()
-            {
-                filled.properties.insert(name.to_owned());
-            }
-            return Ok(());
+        if let Some((_, content)) = &mut self.object {
+            let named = &mut content.named;
+            settings.protected.note_property(named, name, json);
         }
         if settings.references.contains(name) {
             return self.hash_reference_list(name, json);
@@ -359,11 +408,9 @@ impl Visit for HashingVisitor<'_> {
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         let settings = self.settings;
         let stored = settings.shape.stored_vector_name(name);
-        if settings.protected.vectors.contains(stored)
-            && !matches!(vector, Vector::Json("null" | "[]"))
-            && let Some(filled) = self.protected_values()
-        {
-            filled.vectors.insert(stored.to_owned());
+        if let Some((_, content)) = &mut self.object {
+            let named = &mut content.named;
+            settings.protected.note_vector(named, name, vector);
         }
         if self
             .settings
@@ -390,9 +437,10 @@ impl Visit for HashingVisitor<'_> {
 
     fn end(&mut self) -> Result<()> {
         self.digester.end()?;
-        let hash = self.digester.last();
-        if let Some((key, content)) = self.object.take() {
-            self.contents.insert(key, HashedContent { hash, ..content });
+        if let Some((key, mut content)) = self.object.take() {
+            content.hash = self.digester.last();
+            content.is_partial = self.settings.protected.is_partial(&content.named);
+            self.contents.insert(key, content);
         }
         Ok(())
     }

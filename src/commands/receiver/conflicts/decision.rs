@@ -153,7 +153,7 @@ impl ConflictResolver {
         let seen = spares.then(seen).transpose()?.map(Arc::new);
 
         let compared = super::compared_update_times_path(&target.folder, target.member)?;
-        let planned = compared.with_extension("planned");
+        let planned = target.planned_writes_path()?;
         let has_earlier_plans = planned.exists();
         let planned = Arc::new(Versions::open(&planned)?);
         if scope != PassScope::Existing {
@@ -175,7 +175,9 @@ impl ConflictResolver {
             ages: ages.transpose()?,
             rules,
             scope,
-            existing: existing.recording_found_keys_in(seen.clone()),
+            existing: existing
+                .reading_protected_vectors()?
+                .recording_found_keys_in(seen.clone()),
             began: notes::job_start_millis(&state)?,
             updated_until,
             failed_since: if target.has_replicas() {
@@ -255,7 +257,7 @@ impl ConflictResolver {
             self.existing.read_update_times_only(&keys).await?
         } else {
             self.existing
-                .read_and_hash_scattered(&keys, equal.len())
+                .read_and_hash_scattered(&keys, equal.len(), &ours)
                 .await?
         };
 
@@ -347,9 +349,10 @@ impl ConflictResolver {
         stored: &BTreeMap<Key, HashedContent>,
         decided: &BTreeMap<Key, ConflictDecision>,
     ) -> Result<()> {
-        let overwritten = stored
-            .iter()
-            .filter(|(key, _)| decided[*key].is_overwrite());
+        // An object that only gets references keeps its protected parts, so it does not become the job's own.
+        let overwritten = stored.iter().filter(|(key, content)| {
+            decided[*key].is_overwrite() && content.erased_parts().is_none()
+        });
         let overwritten = overwritten
             .map(|(key, content)| (key.clone(), Version::Updated(content.times.updated)));
         let added = absent.iter().map(|key| (key.clone(), Version::Uncertain));
@@ -600,15 +603,22 @@ impl BatchDecisions {
         let now = resolver.existing.read_update_times(keys).await?;
         let mut changed = keys.to_vec();
         changed.retain(|key| self.state.lock().updated.get(key) != now.get(key));
-        let stored = resolver.existing.read_and_hash_objects(&changed).await?;
+        let stored = resolver
+            .existing
+            .read_and_hash_scattered(&changed, 0, &self.ours)
+            .await?;
         let histories = resolver.look_up_object_histories(&stored)?;
 
         let mut state = self.state.lock();
         let mut spared = Vec::from_iter(resolver.rejections_for_deleted_tenants(keys));
         for ((key, theirs), history) in stored.iter().zip(histories) {
             let is_sent = state.sent.contains(key);
-            let decision =
+            let mut decision =
                 resolver.decide_existing_object(key, &self.ours[key], theirs, history, is_sent)?;
+            // The request would replace the object whole, and so erase a part that it has got in the meantime.
+            if theirs.erased_parts().is_some() && !decision.is_kept_rejected_or_deferred() {
+                decision = ConflictDecision::Keep;
+            }
             // An equal object may come from our own last request, whose outcome is unknown. That request is repeated.
             spared.extend(
                 decision

@@ -3,17 +3,18 @@
 //! Such a merge keeps existing objects, and what applications change during the job. But an object whose last write is
 //! the job's own must equal the source. So after each batch, the job reads which times the server has given its writes,
 //! and an object with a later update time was changed by others. A gateway may set the `Date` of replies, so that is no
-//! substitute.
+//! substitute. A job in a new collection does the same once it has kept an application's object.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::lookup::TargetObjectReader;
 use crate::commands::listing::versions::{Version, VersionReader, Versions};
-use crate::commands::receiver::{Target, TargetPlan};
+use crate::commands::receiver::Target;
+use crate::commands::receiver::keys_file::LazyKeysFile;
 use crate::commands::recorded::notes::job_start_millis;
 use crate::error::Result;
-use crate::job::ConflictPolicy;
+use crate::job::{ConflictPolicy, Member};
 use crate::journal::JobFolder;
 use crate::model::{Key, Times};
 use crate::sync::Mutex;
@@ -30,30 +31,43 @@ const REPLICA_SPREAD_MS: i64 = 1_000;
 /// The job's file with the update time that its last write has given each object.
 /// After a power failure, on another machine, and in jobs of earlier releases, the file may lack objects.
 pub(in crate::commands) struct LastWrites {
-    file: Versions,
+    file: LazyKeysFile,
 }
 
 impl LastWrites {
-    /// Opens or creates the file; `None` if the job keeps no objects.
-    pub fn open(folder: &JobFolder, plan: &TargetPlan) -> Result<Option<Arc<Self>>> {
-        if !plan.rules.may_keep_existing() {
-            return Ok(None);
+    /// Names the file of the job's collection `member`. Only a job that keeps objects creates it.
+    pub fn new(folder: &Arc<JobFolder>, member: Member) -> Arc<Self> {
+        let file = LazyKeysFile::new(folder, member, "last-writes");
+        Arc::new(LastWrites { file })
+    }
+
+    /// Records that the job does not write these objects. The record is durable on return.
+    pub fn record_left_unwritten<'k>(&self, keys: impl Iterator<Item = &'k Key>) -> Result<()> {
+        let file = self.file.open()?;
+        file.add(keys.map(|key| (key.clone(), NEVER)))?;
+        file.make_durable()
+    }
+
+    /// Those of the `keys` whose objects the job has left as they were.
+    pub fn keys_left_unwritten(&self, mut keys: Vec<Key>) -> Result<BTreeSet<Key>> {
+        keys.sort();
+        keys.dedup();
+        let mut recorded = self.file.open()?.reader_for_keys(&keys);
+        let mut left = BTreeSet::new();
+        for key in keys {
+            left.extend((recorded.version_of_key(&key)? == Some(NEVER)).then_some(key));
         }
-        let path = folder.prepare_versions_file_path(plan.member)?;
-        let file = Versions::open(&path.with_extension("last-writes"))?;
-        Ok(Some(Arc::new(LastWrites { file })))
+        Ok(left)
     }
 
     /// Records that a repair writes these objects again, at a time that is not known. A kept object stays a kept one.
     pub fn record_repair(&self, keys: &[Key]) -> Result<()> {
-        let mut keys = keys.to_vec();
-        let mut own = Vec::new();
-        keys.sort();
-        let mut recorded = self.file.reader_for_keys(&keys);
-        for key in keys {
-            own.extend((recorded.version_of_key(&key)? != Some(NEVER)).then_some(key));
-        }
-        self.file.set_version_of_keys(&own, Version::Uncertain)
+        let left = self.keys_left_unwritten(keys.to_vec())?;
+        let mut own = keys.to_vec();
+        own.retain(|key| !left.contains(key));
+        self.file
+            .open()?
+            .set_version_of_keys(&own, Version::Uncertain)
     }
 }
 
@@ -78,12 +92,13 @@ impl WriteRecorder {
     pub(super) fn record_repetition(&self, keys: &[Key]) -> Result<()> {
         self.writes
             .file
+            .open()?
             .set_version_of_keys(keys, Version::Uncertain)
     }
 
     /// Those `keys` of an unfinished batch that an interrupted attempt may have updated after writing them.
     pub(super) fn perhaps_updated(&self, keys: &BTreeSet<Key>) -> Result<BTreeSet<Key>> {
-        self.writes.file.keys_with_version(keys)
+        self.writes.file.open()?.keys_with_version(keys)
     }
 
     /// Records the objects that a finished batch has `written`, which are sorted, and those that it has `left`.
@@ -94,11 +109,12 @@ impl WriteRecorder {
             .into_iter()
             .map(|it| it.map_or(Version::Deleted, Version::Updated));
         // An earlier batch may have written the same id.
-        let known = self.writes.file.keys_with_version(&left)?;
+        let known = self.writes.file.open()?.keys_with_version(&left)?;
         let left = left.into_iter().filter(|key| !known.contains(key));
         let left = left.map(|key| (key, NEVER));
         self.writes
             .file
+            .open()?
             .add(keys.into_iter().zip(times).chain(left))
     }
 
@@ -113,7 +129,7 @@ impl WriteRecorder {
         } else {
             0
         };
-        let mut recorded = self.writes.file.reader_for_keys(&keys);
+        let mut recorded = self.writes.file.open()?.reader_for_keys(&keys);
         let mut own = Vec::new();
         for key in keys {
             let version = match (recorded.version_of_key(&key)?, stored.get(&key)) {
@@ -123,7 +139,7 @@ impl WriteRecorder {
             };
             own.push((key, version));
         }
-        self.writes.file.add(own)
+        self.writes.file.open()?.add(own)
     }
 
     /// The writes have succeeded, so a final refusal, as of a tenant that is now inactive, only leaves their times unknown.
@@ -175,10 +191,25 @@ pub(in crate::commands) struct KeptObjects<'a> {
 }
 
 impl Target<'_> {
+    /// Records that the job has not written the objects with these keys.
+    pub(in crate::commands) fn record_left_unwritten(&self, keys: &[Key]) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        self.last_writes.record_left_unwritten(keys.iter())
+    }
+
     pub(in crate::commands) fn kept_objects(&self) -> Result<KeptObjects<'_>> {
+        let keeps = self.may_keep_objects()?;
+        // Nothing in a new collection is older than the job, whatever the clocks say.
+        let began = if self.rules.merge {
+            job_start_millis(&self.folder.state()?)?
+        } else {
+            i64::MIN
+        };
         Ok(KeptObjects {
-            file: self.last_writes.as_ref().map(|it| &it.file),
-            began: job_start_millis(&self.folder.state()?)?,
+            file: keeps.then(|| self.last_writes.file.open()).transpose()?,
+            began,
             has_references: self.has_references(),
             overwrites_older: self.rules.on_conflict == ConflictPolicy::Newer,
             readers: Mutex::default(),

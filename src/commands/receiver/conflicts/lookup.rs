@@ -15,12 +15,13 @@ use futures_util::{StreamExt, stream};
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::tenants::presence::none_if_tenant_deleted;
-use crate::commands::receiver::AbsentColumns;
 use crate::commands::receiver::conflicts::content_hashes::{
     ContentHasher, ContentMatch, Contents, HashedContent,
 };
 use crate::commands::receiver::conflicts::crowded_ranges::CrowdedRanges;
 use crate::commands::receiver::conflicts::id_listing::IdListing;
+use crate::commands::receiver::conflicts::policy::WOULD_LOSE_UNSTATED;
+use crate::commands::receiver::vector_names;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::job::{Bounds, Cursor, Lane};
@@ -104,6 +105,17 @@ impl TargetObjectReader {
         })
     }
 
+    /// Makes the reader see the vectors that the job must not erase, although the source has none. They are not
+    /// compared then.
+    pub fn reading_protected_vectors(mut self) -> Result<Self> {
+        if matches!(self.fields, Fields::Properties) && self.theirs.protected.has_vectors() {
+            self.fields = Fields::All;
+            let all = vector_names(&self.live.definition)?;
+            self.theirs.hidden_vectors.extend(all);
+        }
+        Ok(self)
+    }
+
     /// Returns the pages that were `read` from the tenant of `keys`. If the read has failed because the tenant was
     /// deleted, remembers the tenant and returns no pages.
     async fn pages_or_note_deleted_tenant(
@@ -175,7 +187,7 @@ impl TargetObjectReader {
     }
 
     /// Hashes the source's objects in these pages, and returns their contents by key.
-    pub(super) fn hash_source_objects(
+    pub(in crate::commands::receiver) fn hash_source_objects(
         &self,
         pages: &[Page],
     ) -> Result<BTreeMap<Key, HashedContent>> {
@@ -192,19 +204,22 @@ impl TargetObjectReader {
         &self,
         keys: &[Key],
     ) -> Result<BTreeMap<Key, HashedContent>> {
-        self.read_and_hash_scattered(keys, 0).await
+        self.read_and_hash_scattered(keys, 0, &BTreeMap::new())
+            .await
     }
 
     /// Reads the target's objects with these sorted keys, and returns the hashed contents of those that exist. `others`
     /// is the number of other objects that are known to lie between the keys; if there are many, the objects are
-    /// requested by their ids.
-    pub(super) async fn read_and_hash_scattered(
+    /// requested by their ids. Each object is also judged by what it would lose to its `incoming` one.
+    pub(in crate::commands::receiver) async fn read_and_hash_scattered(
         &self,
         keys: &[Key],
         others: usize,
+        incoming: &BTreeMap<Key, HashedContent>,
     ) -> Result<BTreeMap<Key, HashedContent>> {
         let is_scattered = others > keys.len() * MAX_DENSITY;
-        let look_up = |of_tenant| erased(self.read_and_hash_in_tenant(of_tenant, is_scattered));
+        let look_up =
+            |of_tenant| erased(self.read_and_hash_in_tenant(of_tenant, is_scattered, incoming));
         let stored = self.look_up_each_tenant(keys, look_up).await?;
         Ok(stored.into_iter().collect())
     }
@@ -214,6 +229,7 @@ impl TargetObjectReader {
         &self,
         keys: &[Key],
         is_scattered: bool,
+        incoming: &BTreeMap<Key, HashedContent>,
     ) -> Result<Vec<(Key, HashedContent)>> {
         let read = if is_scattered {
             self.fetch_by_ids(self.fields, keys).await
@@ -225,7 +241,9 @@ impl TargetObjectReader {
             if let Some(reindexer) = &self.reindexer {
                 page.objects = reindexer.with_bit_flips_undone(page.objects)?;
             }
-            let readable = self.theirs.hash_objects(&*page.objects)?;
+            let readable = self
+                .theirs
+                .hash_existing_objects(&*page.objects, |key| incoming.get(key))?;
             // An object that cannot be read cannot be compared, so it counts as different.
             let unreadable = page.unreadable.into_iter();
             let unreadable = unreadable.map(|reject| (reject.key, HashedContent::default()));
@@ -467,23 +485,24 @@ impl TargetObjectReader {
         }
     }
 
-    /// The first of the `stored` objects that would lose protected values if the source's `page` overwrote it, and the
-    /// columns of these values.
-    pub fn first_protected_object(
+    /// Finds the target's objects that would lose a protected part if the source's `page` overwrote them. Each comes
+    /// with the reason for rejecting the source's object, or with `None` if both are equal in everything else.
+    pub async fn find_objects_to_spare(
         &self,
         page: &Page,
-        stored: &BTreeMap<Key, HashedContent>,
-    ) -> Result<Option<(Key, AbsentColumns)>> {
-        let ours = self.hash_source_objects(&[page.only(|key| stored.contains_key(key))])?;
-        for (key, ours) in ours {
-            if let Some(theirs) = stored.get(&key)
-                && ours.compare_with_existing(theirs) == ContentMatch::Protected
-                && let Some(erased) = ours.erased_columns(theirs)
-            {
-                return Ok(Some((key, erased)));
+    ) -> Result<BTreeMap<Key, Option<&'static str>>> {
+        let mut ours = self.hash_source_objects(std::slice::from_ref(page))?;
+        ours.retain(|_, content| content.is_partial());
+        let keys = Vec::from_iter(ours.keys().cloned());
+        let mut spared = BTreeMap::new();
+        for (key, theirs) in self.read_and_hash_scattered(&keys, 0, &ours).await? {
+            let ours = &ours[&key];
+            if ours.would_erase_protected_parts(&theirs) {
+                let differs = !ours.equals_existing_object(&theirs);
+                spared.insert(key, differs.then_some(WOULD_LOSE_UNSTATED));
             }
         }
-        Ok(None)
+        Ok(spared)
     }
 }
 

@@ -56,7 +56,13 @@ impl Target<'_> {
     pub(in crate::commands) fn open_kept_objects_file(&self) -> Result<Option<Versions>> {
         let open =
             || Versions::open(&seen_keys_path(&self.folder, self.member)?.with_extension("kept"));
-        self.rules.may_keep_existing().then(open).transpose()
+        self.may_keep_objects()?.then(open).transpose()
+    }
+
+    /// The path of the job's file with the objects that a merge was about to write. After a power failure, or on another
+    /// machine, the file may lack some of them.
+    pub(in crate::commands) fn planned_writes_path(&self) -> Result<PathBuf> {
+        Ok(seen_keys_path(&self.folder, self.member)?.with_extension("planned"))
     }
 }
 

@@ -26,15 +26,16 @@ pub(in crate::commands) const STAYS_DELETED: &str =
 const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property \
     that only the collection has; --force-schema overwrites it";
 
-/// The reason for rejecting an object whose existing version has a value or a vector for which the source has no
-/// column.
-const WOULD_LOSE_COLUMN: &str = "it is kept, because it would lose the value of a property or a \
-    vector that the source lacks; to change it, merge a source that has them all, such as the \
-    edited table of a Parquet archive";
+/// The reason for rejecting an object whose existing version has a value or a vector about which the source says
+/// nothing.
+pub(super) const WOULD_LOSE_UNSTATED: &str = "it is kept, because it would lose the value of a \
+    property or a vector that the source lacks; merge a source that has them all, or pass \
+    --force-schema to erase them";
 
-/// True if a sentence about rejects says that they were kept whole, because overwriting them would erase a value.
+/// True if a sentence about rejects says that they were kept whole, because overwriting them would erase a value. Only
+/// the start of the reason counts, because a resumed job may have the rejects of an earlier release.
 pub(in crate::commands) fn reports_prevented_loss(sentence: &str) -> bool {
-    sentence.contains(WOULD_LOSE_PROPERTY) || sentence.contains(WOULD_LOSE_COLUMN)
+    sentence.contains("it is kept, because it would lose the value of a property")
 }
 
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
@@ -127,8 +128,8 @@ pub(super) fn apply_conflict_policy(
         (true, _) if past.is_left_unlinked => ConflictDecision::Reject(CHANGED_WITHOUT_REFERENCES),
         (true, _) => ConflictDecision::Keep,
         (false, ContentMatch::LacksReferences) => ConflictDecision::AddReferences,
-        (false, ContentMatch::Protected) => ConflictDecision::Reject(WOULD_LOSE_COLUMN),
         (false, _) if past.has_other_values => ConflictDecision::Reject(WOULD_LOSE_PROPERTY),
+        (false, ContentMatch::Protected) => ConflictDecision::Reject(WOULD_LOSE_UNSTATED),
         (false, _) => ConflictDecision::Overwrite,
     })
 }
@@ -143,10 +144,11 @@ mod tests {
     fn each_policy_decides_by_the_past_of_the_object() {
         let lacks = ConflictDecision::Reject(LACKS_REFERENCES);
         let loses = ConflictDecision::Reject(WOULD_LOSE_PROPERTY);
-        let loses_column = ConflictDecision::Reject(WOULD_LOSE_COLUMN);
+        let loses_unstated = ConflictDecision::Reject(WOULD_LOSE_UNSTATED);
         for (policy, found, words, expected) in [
-            (Overwrite, Protected, "", Some(loses_column)),
-            (Newer, Protected, "older values", Some(loses_column)),
+            (Overwrite, Protected, "", Some(loses_unstated)),
+            (Newer, Protected, "older", Some(loses_unstated)),
+            (Newer, Protected, "older values", Some(loses)),
             (Newer, Protected, "values", Some(ConflictDecision::Keep)),
             (Fail, Equal, "values", Some(ConflictDecision::AlreadyEqual)),
             (Fail, Different, "", None),

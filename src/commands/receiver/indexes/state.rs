@@ -144,8 +144,8 @@ impl Target<'_> {
     /// Forgets what the checks have found in the tenants of `keys`, and records that the job writes these objects.
     pub fn record_writes_outside_passes(&self, keys: &[Key]) -> Result<()> {
         self.forget_tenant_check_results(&keys.iter().map(|key| key.tenant.clone()).collect())?;
-        if let Some(writes) = &self.last_writes {
-            writes.record_repair(keys)?;
+        if self.may_keep_objects()? {
+            self.last_writes.record_repair(keys)?;
         }
         self.inactive.record_intended_writes(keys)
     }

@@ -1,8 +1,8 @@
 //! Protects the data that existing objects would lose in a merge.
 //!
 //! Weaviate replaces an object as a whole, so overwriting it erases every property, reference and vector that the job
-//! does not write. The plan warns of such losses, and refuses a merge that would erase unselected properties, or
-//! the columns that another program's file lacks.
+//! does not write. The plan warns of the losses that a flag allows. It refuses a merge that would erase unselected
+//! properties, or what another program's file says nothing about; `absent_columns` has that rule.
 //!
 //! This module also says which properties a comparison must ignore because the job never writes them.
 
@@ -11,10 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::lookup::check_grpc_server_via_tenants;
-use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
+use crate::commands::receiver::conflicts::content_hashes::{
+    ContentHasher, ContentMatch, HashedContent,
+};
 use crate::commands::receiver::conflicts::id_listing::IdListing;
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
-use crate::commands::receiver::plan::absent_columns::{AbsentColumns, erasable_vectors};
+use crate::commands::receiver::plan::absent_columns::AbsentColumns;
 use crate::commands::receiver::schema::computed_vectors;
 use crate::commands::receiver::schema::computed_vectors::vector_names;
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
@@ -22,17 +24,17 @@ use crate::commands::receiver::{Caution, Target, TargetPlan, TargetRules, incomp
 use crate::commands::session::Session;
 use crate::error::{AdvisedOption, Result};
 use crate::event::{Event, Notice};
-use crate::format::Shape;
+use crate::format::{ProtectedParts, Shape};
 use crate::job::ConflictPolicy;
 use crate::model::{Definition, Key, Tenant};
-use crate::pipe::{Budget, Page, Source};
+use crate::pipe::{Budget, Source};
 use crate::weaviate::definitions_match;
 
 /// The size of the pages in which the source's keys are listed to check existing objects: 1,000 keys or 4 MiB.
 const KEY_PAGE_BUDGET: Budget = Budget::of(1_000, 4 << 20);
 
-/// The objects of the target that have the keys of one page of the source.
-type StoredObjects = BTreeMap<Key, HashedContent>;
+/// The objects of the source or of the target that have the keys of one page of the source.
+type HashedObjects = BTreeMap<Key, HashedContent>;
 
 /// The objects that a merge would write.
 struct MergedObjects<'a, S> {
@@ -54,6 +56,16 @@ fn announce_step(session: &Session, doing: &str) {
     if !session.is_dry_run {
         session.reporter.event(&Event::Stage { doing });
     }
+}
+
+/// The first of the `stored` objects that its `incoming` one would overwrite with a loss, and the parts that it would
+/// lose.
+fn first_loss(incoming: &HashedObjects, stored: &HashedObjects) -> Option<(Key, AbsentColumns)> {
+    stored.iter().find_map(|(key, theirs)| {
+        let erased = theirs.erased_parts()?;
+        let found = incoming.get(key)?.compare_with_existing(theirs);
+        (found == ContentMatch::Protected).then(|| (key.clone(), erased.clone().into()))
+    })
 }
 
 impl TargetRules {
@@ -82,20 +94,6 @@ impl TargetRules {
             .collect())
     }
 
-    /// The vectors that a merge of selected properties must not erase: those that its source is `lacking`, unless the
-    /// existing collection (`found`) computes them or has dropped them. Empty for any other job.
-    pub fn vectors_kept_by_selection(
-        &self,
-        lacking: &BTreeSet<String>,
-        found: &Definition,
-    ) -> Result<AbsentColumns> {
-        let mut kept = AbsentColumns::default();
-        if self.is_narrowed && self.may_overwrite_existing() {
-            kept.vectors = erasable_vectors(lacking, found)?;
-        }
-        Ok(kept)
-    }
-
     /// The properties of the existing collection (`found`) that the job does not write, and that a comparison therefore
     /// ignores. An existing object that is equal in everything else keeps its values for them.
     pub fn target_only_properties(
@@ -110,11 +108,12 @@ impl TargetRules {
 
 impl TargetPlan {
     /// Adds cautions to the plan that say which vectors and references existing objects lose when the merge overwrites
-    /// them. Each entry of `lacking` is the name of a vector that the source lacks, and a phrase for the objects that
-    /// lack it.
+    /// them, because a flag allows that. Each entry of `lacking` is the name of a vector that the source lacks, and a
+    /// phrase for the objects that lack it.
     pub async fn add_overwrite_cautions(
         &mut self,
         session: &Session,
+        protected: &ProtectedParts,
         lacking: Vec<(String, String)>,
     ) -> Result<()> {
         let rules = self.rules;
@@ -126,17 +125,15 @@ impl TargetPlan {
             return Ok(());
         };
         let computed = found.computed_vectors()?;
+        let is_lost = |vector: &String| !computed.contains(vector) && !protected.has_vector(vector);
         let origin = rules.words.origin;
-        if !rules.with_vectors && vector_names(found)?.iter().any(|it| !computed.contains(it)) {
+        if !rules.with_vectors && vector_names(found)?.iter().any(is_lost) {
             lost.push("vectors, because of --skip-vectors".to_owned());
         }
         if rules.skip_references && !found.references()?.is_empty() {
             lost.push("references, because of --skip-references".to_owned());
         }
-        for (vector, of) in lacking
-            .iter()
-            .filter(|(vector, _)| !computed.contains(vector))
-        {
+        for (vector, of) in lacking.iter().filter(|(vector, _)| is_lost(vector)) {
             let vectors = computed_vectors::vectors_label_for_message(vector);
             lost.push(format!(
                 "{vectors}, if they have any, because {origin} has none for {of}"
@@ -195,9 +192,9 @@ impl TargetPlan {
 
         if let Some(source) = source {
             let with_vectors = !hasher.hidden_vectors.is_empty();
-            let has_loss = |_: &TargetObjectReader, _: &Page, stored: &StoredObjects| {
+            let has_loss = |_: &HashedObjects, stored: &HashedObjects| {
                 let mut all = stored.values();
-                Ok(all.any(HashedContent::has_target_only_values).then_some(()))
+                all.any(HashedContent::has_target_only_values).then_some(())
             };
             let merged = MergedObjects { source, counts };
             let search =
@@ -219,8 +216,9 @@ impl TargetPlan {
         .advising(&[AdvisedOption::OnConflict]))
     }
 
-    /// Refuses a merge of the file `source` if an object that it would overwrite has a value in one of the absent
-    /// columns. `hasher` hashes the file's objects. An object that equals its row is not overwritten.
+    /// Refuses a merge of the file `source` if an object that it would overwrite has a value or a vector about
+    /// which its row says nothing. `hasher` hashes the file's objects, and knows the protected parts. An object that
+    /// equals its row is not overwritten.
     ///
     /// Only `--on-conflict overwrite` is refused. With `newer`, and in inactive tenants, the merge keeps and reports
     /// such objects.
@@ -241,25 +239,23 @@ impl TargetPlan {
         // References that the job does not write do not count.
         hasher.hidden.extend(found.reference_names()?);
         hasher.references = self.fitted.definition.reference_names()?;
-        let absent = &self.absent_columns;
-        hasher.protected = absent.clone();
         let with_vectors = self.rules.with_vectors;
-        let find_loss = TargetObjectReader::first_protected_object;
         let merged = MergedObjects { source, counts };
-        let search = self.find_in_existing(session, found, merged, hasher, with_vectors, find_loss);
+        let search =
+            self.find_in_existing(session, found, merged, hasher, with_vectors, first_loss);
         let Some((key, erased)) = search.await? else {
             return Ok(());
         };
         let name = &self.name;
         let message = format!(
             "existing objects of `{name}`, such as {key}, would lose their {}, for which the file \
-             has no column",
+             has no column or no value",
             erased.describe()
         );
         let offer = "pass --on-conflict skip to add only the new objects";
         Err(incompatible_error(
             message,
-            absent.qualify_offer(name, offer),
+            self.absent_columns.qualify_offer(name, offer),
         ))
     }
 
@@ -310,7 +306,8 @@ impl TargetPlan {
     }
 
     /// Looks up the `merged` objects in the active tenants of the existing collection (`found`), page by page, and
-    /// returns the first finding of `judge`. Activates no tenant.
+    /// returns the first finding of `judge`, which gets the source's objects and the stored ones. The source's objects
+    /// are hashed only if parts are protected. Activates no tenant.
     async fn find_in_existing<T>(
         &self,
         session: &Session,
@@ -318,7 +315,7 @@ impl TargetPlan {
         merged: MergedObjects<'_, impl Source>,
         hasher: ContentHasher,
         with_vectors: bool,
-        judge: impl Fn(&TargetObjectReader, &Page, &StoredObjects) -> Result<Option<T>>,
+        judge: impl Fn(&HashedObjects, &HashedObjects) -> Option<T>,
     ) -> Result<Option<T>> {
         let live = self.existing_collection_handle(session, found);
         let policy = live.policy.clone();
@@ -335,8 +332,10 @@ impl TargetPlan {
 
         let listing = IdListing::new(session, None);
         listing.expect_ids(counts.clone());
-        let existing =
-            TargetObjectReader::new(live, hasher, with_vectors, None)?.with_listing(listing);
+        let protects = !hasher.protected.is_empty();
+        let existing = TargetObjectReader::new(live, hasher, with_vectors, None)?
+            .reading_protected_vectors()?
+            .with_listing(listing);
         let total = (!counts.is_empty()).then(|| counts.values().sum());
         let mut passed = 0;
 
@@ -354,10 +353,14 @@ impl TargetPlan {
             keys.retain(|key| active.contains(&key.tenant));
             keys.sort();
             keys.dedup();
-            let stored = policy
-                .run("read objects", || existing.read_and_hash_objects(&keys))
-                .await?;
-            if let Some(finding) = judge(&existing, &page, &stored)? {
+            let incoming = if protects {
+                existing.hash_source_objects(std::slice::from_ref(&page))?
+            } else {
+                HashedObjects::new()
+            };
+            let read = || existing.read_and_hash_scattered(&keys, 0, &incoming);
+            let stored = policy.run("read objects", read).await?;
+            if let Some(finding) = judge(&incoming, &stored) {
                 return Ok(Some(finding));
             }
             passed += page.keys.len() as u64;

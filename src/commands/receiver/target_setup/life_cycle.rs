@@ -28,7 +28,9 @@ use crate::commands::receiver::target_setup::created_collection::{
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
 use crate::commands::receiver::{LastWrites, Target, TargetPlan};
 use crate::commands::recorded::RecordedJob;
-use crate::commands::recorded::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS, RECORDS_WRITES};
+use crate::commands::recorded::notes::{
+    JOURNAL_LOST, JOURNAL_ROLLED_BACK, MAY_HAVE_STORED_OBJECTS, RECORDS_WRITES,
+};
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
 use crate::commands::session::question::{Question, Risk};
 use crate::commands::session::server::Server;
@@ -110,6 +112,7 @@ pub(in crate::commands) async fn restart_confirmation_questions(
             "remove collection `{name}`, which job {job} created, and {noun} it from the beginning"
         ));
         plan.server(client.address(), &version);
+        RecordedJob::of(state).add_foreign_objects_to_deletion_plan(name.as_str(), &mut plan)?;
         if !definition.has_tenants()? {
             match session
                 .server_handle(client)
@@ -253,6 +256,11 @@ impl<'a> Target<'a> {
         if group.iter().any(|it| it.rules.merge) {
             note_possible_earlier_writes(claimed)?;
         }
+        if claimed.opened.rollback.is_some() {
+            claimed
+                .folder
+                .update_state(|state| JOURNAL_ROLLED_BACK.set(state))?;
+        }
         let all = group.iter().map(|it| Target::open(session, it, claimed));
         let mut all = all.collect::<Result<Vec<_>>>()?;
         let mut known =
@@ -296,7 +304,7 @@ impl<'a> Target<'a> {
                 own,
             )?,
             referred: Vec::new(),
-            last_writes: LastWrites::open(folder, plan)?,
+            last_writes: LastWrites::new(folder, plan.member),
             indexing: IndexingState::open(client, folder, &definition)?,
             client: client.clone(),
             folder: folder.clone(),

@@ -8,20 +8,39 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::live::tenants::inactive::group_tenants_into_windows;
-use crate::commands::receiver::Target;
+use crate::commands::receiver::{SinkFactory, Target};
 use crate::error::Result;
 use crate::job::{Bounds, Lane};
 use crate::model::{Key, Tenant};
 use crate::pipe::{Masked, Page, PropertiesOf, Reject, Sink};
 use crate::retry::Policy;
-use crate::weaviate::{CollectionSink, ObjectChangeKind, ReferenceSink};
+use crate::weaviate::{CollectionSink, ObjectChangeKind, ReferenceRenamer, ReferenceSink};
 
 /// The objects of a batch that were not written completely to the target, each with the reason.
+#[derive(Default)]
 pub(in crate::commands) struct IncompleteObjects {
     /// The objects that were refused, and so were not written at all.
     pub refused: Vec<Reject>,
     /// The objects that were written, but without some of their references.
     pub unlinked: Vec<Reject>,
+}
+
+/// The result of one batch, after all its retries.
+#[derive(Default)]
+pub(in crate::commands) struct StoredBatch {
+    pub refused: Vec<Reject>,
+    /// True if a request has failed, so that the server may have stored objects twice.
+    pub was_repeated: bool,
+}
+
+impl SinkFactory<'_> {
+    /// Builds a sink that writes each object together with its references, or not at all.
+    pub fn object_sink_with_references(&self) -> Result<CollectionSink> {
+        let renaming = ReferenceRenamer::new(self.made, self.target.renames.clone())?;
+        let omitted = &self.references - &self.made.reference_names()?;
+        let sink = self.sink_omitting_given_properties(omitted)?;
+        Ok(sink.with_references(renaming))
+    }
 }
 
 impl Target<'_> {
@@ -43,7 +62,7 @@ impl Target<'_> {
         let reindexer = &self.indexing.reindexer;
         self.record_writes_and_invalidate_checks(&page.keys)?;
         batch.mark_for_reindex(reindexer.record_unfinished_writes(&page.keys)?);
-        let refused = write_batch_with_retries(policy, objects, batch).await?;
+        let StoredBatch { refused, .. } = write_batch_with_retries(policy, objects, batch).await?;
         let rejected: BTreeSet<&Key> = refused.iter().map(|it| &it.key).collect();
         let mut unlinked = Vec::new();
         if let Some(sink) = references {
@@ -53,11 +72,7 @@ impl Target<'_> {
                 objects,
                 ..page.clone()
             };
-            let is_inactive =
-                |tenant: &Tenant| self.referred.iter().any(|it| it.manages_tenant(tenant));
-            for window in
-                group_tenants_into_windows(page.keys.iter().map(|it| &it.tenant), is_inactive)
-            {
+            for window in self.windows_for_references(page) {
                 let _in_use = self
                     .activate_tenants_in_collections(&self.referred, &window)
                     .await?;
@@ -71,6 +86,53 @@ impl Target<'_> {
         self.ensure_replicas_agree(stored, ObjectChangeKind::Written)
             .await?;
         Ok(IncompleteObjects { refused, unlinked })
+    }
+
+    /// Writes a page of objects with their references inside to every replica of the target, with retries. The server
+    /// refuses an object that refers to a missing one, and keeps its stored version. `references` writes nothing; it
+    /// only waits for the appends of an earlier attempt.
+    pub async fn write_objects_with_references(
+        &self,
+        policy: &Policy,
+        objects: &CollectionSink,
+        references: &ReferenceSink,
+        page: &Page,
+    ) -> Result<StoredBatch> {
+        self.wait_for_earlier_appends(policy, references, page)
+            .await?;
+
+        let reindexer = &self.indexing.reindexer;
+        self.record_writes_and_invalidate_checks(&page.keys)?;
+        let doubted = reindexer.record_unfinished_writes(&page.keys)?;
+        let mut all = StoredBatch::default();
+        for window in self.windows_for_references(page) {
+            let _in_use = self
+                .activate_tenants_in_collections(&self.referred, &window)
+                .await?;
+            let is_inside = |key: &Key| window.binary_search(&key.tenant).is_ok();
+            let batch = batch_from_page(objects, &page.only(is_inside))?;
+            batch.mark_for_reindex(doubted.iter().filter(|key| is_inside(key)).cloned());
+            let stored = write_batch_with_retries(policy, objects, batch).await?;
+            all.refused.extend(stored.refused);
+            all.was_repeated |= stored.was_repeated;
+        }
+
+        // A refused object keeps the doubt about its earlier write, so that its next write has it indexed again.
+        let refused: BTreeSet<&Key> = all.refused.iter().map(|it| &it.key).collect();
+        let mut keys = page.keys.clone();
+        keys.retain(|key| !(refused.contains(key) && doubted.contains(key)));
+        reindexer.record_finished_writes(&keys)?;
+        keys.retain(|key| !refused.contains(key));
+        self.ensure_replicas_agree(keys, ObjectChangeKind::Written)
+            .await?;
+        Ok(all)
+    }
+
+    /// Divides the tenants of a page into windows that the job can activate together in the referred collections.
+    fn windows_for_references(&self, page: &Page) -> Vec<Vec<Tenant>> {
+        let is_inactive =
+            |tenant: &Tenant| self.referred.iter().any(|it| it.manages_tenant(tenant));
+        group_tenants_into_windows(page.keys.iter().map(|it| &it.tenant), is_inactive)
     }
 
     /// Waits for an append that an earlier attempt may have sent for objects of the page. Only a list with a missing
@@ -105,7 +167,8 @@ pub(in crate::commands) async fn write_page_with_retries<K: Sink>(
     sink: &K,
     page: &Page,
 ) -> Result<Vec<Reject>> {
-    write_batch_with_retries(policy, sink, batch_from_page(sink, page)?).await
+    let stored = write_batch_with_retries(policy, sink, batch_from_page(sink, page)?).await?;
+    Ok(stored.refused)
 }
 
 fn batch_from_page<K: Sink>(sink: &K, page: &Page) -> Result<K::Batch> {
@@ -114,19 +177,24 @@ fn batch_from_page<K: Sink>(sink: &K, page: &Page) -> Result<K::Batch> {
     Ok(batch)
 }
 
-/// Writes a prepared batch to a sink, and retries as the retry policy allows. Returns the rejected objects.
+/// Writes a prepared batch to a sink, and retries as the retry policy allows.
 async fn write_batch_with_retries<K: Sink>(
     policy: &Policy,
     sink: &K,
     mut batch: K::Batch,
-) -> Result<Vec<Reject>> {
+) -> Result<StoredBatch> {
     let mut tries = policy.tries("store a batch");
+    let mut was_repeated = false;
     let applied = loop {
         match Box::pin(sink.apply(&mut batch)).await {
             Ok(applied) => break applied,
             Err(error) => tries.pause(error).await?,
         }
+        was_repeated = true;
     };
     policy.progress.touch();
-    Ok(applied.rejects)
+    Ok(StoredBatch {
+        refused: applied.rejects,
+        was_repeated,
+    })
 }

@@ -60,7 +60,7 @@ impl Target<'_> {
     pub(in crate::commands::receiver) fn open_unlinked_objects_file(
         &self,
     ) -> Result<Option<Versions>> {
-        let may_keep = self.rules.may_keep_existing() && self.has_references();
+        let may_keep = self.may_keep_objects()? && self.has_references();
         may_keep
             .then(|| self.open_object_keys_file("unlinked"))
             .transpose()

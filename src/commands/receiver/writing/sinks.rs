@@ -10,13 +10,11 @@ use std::sync::Arc;
 
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
-use crate::commands::receiver::conflicts::ConflictSink;
 use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
 use crate::commands::receiver::conflicts::decision::{ConflictResolver, PassScope};
 use crate::commands::receiver::conflicts::last_writes::WriteRecorder;
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::error::Result;
-use crate::job::Job;
 use crate::model::Definition;
 use crate::weaviate::{CollectionSink, ReferenceSink, Requirements};
 
@@ -36,6 +34,8 @@ pub(in crate::commands) struct SinkFactory<'a> {
     pub is_stored_as_read: bool,
     /// True if the source may contain the same object id more than once.
     pub has_repeated_ids: bool,
+    /// True for an archive that was edited by hand. It may repeat an id, although no check has looked for that.
+    pub is_edited: bool,
     /// If set, existing objects that were updated after this time are kept. The time is in Unix milliseconds by the
     /// server's clock.
     pub updated_until: Option<i64>,
@@ -90,14 +90,16 @@ impl SinkFactory<'_> {
 
     /// `None` if the job keeps no objects.
     fn write_recorder(&self) -> Result<Option<WriteRecorder>> {
-        let Some(writes) = self.target.last_writes.clone() else {
-            return Ok(None);
-        };
-        Ok(Some(WriteRecorder {
-            writes,
+        let keeps = self.target.may_keep_objects()?;
+        keeps.then(|| self.new_write_recorder()).transpose()
+    }
+
+    pub(super) fn new_write_recorder(&self) -> Result<WriteRecorder> {
+        Ok(WriteRecorder {
+            writes: self.target.last_writes.clone(),
             target: self.existing_objects_reader(false)?,
             has_replicas: self.target.has_replicas(),
-        }))
+        })
     }
 
     /// Builds a reader that finds objects of the source in the target and hashes both versions for a comparison.
@@ -123,7 +125,7 @@ impl SinkFactory<'_> {
     }
 
     /// Builds the resolver that decides about the existing objects in one pass of a merge. `None` if the job is no
-    /// merge, because a new collection has no such objects.
+    /// merge.
     pub(in crate::commands::receiver) fn conflict_resolver_if_merging(
         &self,
         scope: PassScope,
@@ -141,45 +143,23 @@ impl SinkFactory<'_> {
         )))
     }
 
-    /// Builds the sink of the first pass, which writes objects without their references. `expected` is the number of
-    /// objects; with `None`, the sink counts those of each tenant. With `has_second_pass`, the sink leaves the existing
-    /// objects that may be overwritten to the second pass, which has their references.
-    pub fn first_pass_sink(
-        &self,
-        job: &Job,
-        expected: Option<u64>,
-        has_second_pass: bool,
-    ) -> Result<ConflictSink> {
-        let mut sink = self.object_sink_without_references()?;
-        if expected.is_none() {
-            sink = sink.counting_tenants();
-        }
-        if !self.target.may_have_received_batches(job) {
-            sink = sink.beginning_with(expected.unwrap_or(u64::MAX));
-        }
-        let leaves = has_second_pass && self.target.rules.may_overwrite_existing();
-        let scope = if leaves {
-            PassScope::Missing
-        } else {
-            PassScope::All
-        };
-        Ok(ConflictSink::new(
-            sink,
-            self.conflict_resolver_if_merging(scope)?,
-        ))
-    }
-
     /// Builds the sink with which the second pass adds references to the objects that the first pass has written.
     pub(super) fn reference_sink_for_written_objects(&self) -> Result<ReferenceSink> {
         let rules = self.target.rules;
-        let merge_appends =
-            rules.merge && rules.retried_since.is_none() && !self.may_send_references_twice();
+        let merge_appends = self.is_target_in_use()?
+            && rules.retried_since.is_none()
+            && !self.may_send_references_twice();
         if !merge_appends {
             return self.second_pass_reference_sink();
         }
         let sink = self.reference_sink_of_attempt()?;
         let existing = self.existing_objects_reader(false)?;
         Ok(existing.make_sink_append_absent_lists(sink, self.can_recognise_changes()))
+    }
+
+    /// True if references follow the rules of a merge, because applications may change the target's objects.
+    fn is_target_in_use(&self) -> Result<bool> {
+        Ok(self.target.rules.merge || self.target.has_foreign_objects()?)
     }
 
     /// True if an object may get its references from two requests that know nothing of each other. A process that was
@@ -189,7 +169,7 @@ impl SinkFactory<'_> {
     }
 
     /// True if a written object differs from that of the source only if an application has changed it.
-    fn can_recognise_changes(&self) -> bool {
+    pub(super) fn can_recognise_changes(&self) -> bool {
         self.is_stored_as_read && !self.target.rules.force_schema
     }
 
@@ -209,12 +189,13 @@ impl SinkFactory<'_> {
     ) -> Result<ReferenceSink> {
         let rules = self.target.rules;
         let sink = self.reference_sink_of_attempt()?;
+        let is_in_use = self.is_target_in_use()?;
         Ok(if rules.retried_since.is_some() {
             sink.keeping_others()
-        } else if rules.merge && self.can_recognise_changes() {
+        } else if is_in_use && self.can_recognise_changes() {
             self.existing_objects_reader(false)?
                 .make_sink_skip_changed_objects(sink)
-        } else if rules.merge || self.may_send_references_twice() {
+        } else if is_in_use || self.may_send_references_twice() {
             sink
         } else {
             sink.appending_to_new_objects()

@@ -1,24 +1,27 @@
 //! Divides the archives of a drill into groups of collections that refer to each other.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::archive::Archive;
+use crate::commands::inventory::ChosenArchives;
 use crate::commands::request::{DrillOptions, DrillSettings};
 use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, ReferenceGraph};
 
-/// The options of one drill for each group of collections that refer to each other, among the archives at `paths`.
+/// The options of one drill for each group of collections that refer to each other, among the `chosen` archives.
 /// `find` returns the archive of a further collection that they refer to. Blocks while it opens the archives.
 pub(crate) fn group_archives_by_references(
     session: &Session,
     destination: &Path,
-    mut paths: Vec<PathBuf>,
+    chosen: ChosenArchives,
     settings: &DrillSettings,
-    find: impl Fn(&CollectionName) -> Result<Vec<PathBuf>>,
+    find: impl Fn(&CollectionName) -> Result<ChosenArchives>,
 ) -> Result<Vec<DrillOptions>> {
     let policy = session.context().policy;
+    let mut paths = chosen.paths;
+    let mut older_copies = chosen.stand_ins.older_copies;
     let mut archives = BTreeMap::new();
     let mut links = Vec::new();
     let mut known = BTreeSet::new();
@@ -38,7 +41,12 @@ pub(crate) fn group_archives_by_references(
             match find(target) {
                 // Without an archive of `target`, the drill of this group is refused later; the other drills continue.
                 Err(error) if error.kind() == Kind::NotFound => continue,
-                found => paths.extend(found?),
+                found => {
+                    let found = found?;
+                    paths.extend(found.paths);
+                    let older = found.stand_ins.older_copies.into_iter();
+                    older_copies.extend(older.filter(|(_, it)| !it.is_deleted_since));
+                }
             }
             let note = format!("`{target}` is drilled, too, because `{name}` refers to it");
             session.emit_note(&note);
@@ -47,11 +55,16 @@ pub(crate) fn group_archives_by_references(
     let links = links.iter().filter(|(_, to)| archives.contains_key(to));
     let graph = ReferenceGraph::from_iter(links.map(|(from, to)| (from, to)));
     let options = |group: Vec<&CollectionName>| {
+        let superseded = group.iter().filter_map(|name| {
+            let older = older_copies.get(&archives[*name])?;
+            Some((name.to_string(), older.to_string()))
+        });
         Some(DrillOptions {
             collection: (*group.first()?).clone(),
             destination: destination.to_owned(),
             archives: group.iter().map(|it| archives[*it].clone()).collect(),
             settings: settings.clone(),
+            superseded: superseded.collect(),
         })
     };
     let groups = graph.groups(archives.keys());

@@ -104,6 +104,7 @@ fn drill_job_key(options: &DrillOptions) -> Result<Identity> {
         // The archives and the settings reach the job's identity through the options of its restore.
         archives: _,
         settings: _,
+        superseded: _,
     } = options;
     let destination = lookup::absolute_path(destination)?;
     Ok(Identity::of(
@@ -141,6 +142,10 @@ fn scratch_restore_options(
         )?),
         verify: true,
         is_restore_point: true,
+        superseded_by: options
+            .superseded
+            .get(archive.header().collection.as_str())
+            .cloned(),
         skip_references: settings.skip_references,
         force_schema: settings.force_schema,
         reshape: Reshape {

@@ -127,8 +127,11 @@ impl Drill<'_> {
             let tally = job.tally_of(member.number);
             let references = job.references.get(&member.number);
 
-            // Refused objects make a restore merely incomplete, but they make a drill fail.
-            if tally.rejected > 0 || references.is_some_and(|it| it.rejected > own.dangling) {
+            // Refused objects and a lost archive make a restore merely incomplete, but they make a drill fail.
+            if tally.rejected > 0
+                || references.is_some_and(|it| it.rejected > own.dangling)
+                || member.request.superseded_by.is_some()
+            {
                 verdict = Verdict::Different;
             }
             for found in vectors {
@@ -176,6 +179,10 @@ impl Drill<'_> {
         for (member, result) in self.restore.receiver.members.iter().zip(&results) {
             let archive = &member.archive;
             let mark = &result.mark;
+            // The fault is not that of the older archive, and the next backup ends it.
+            if member.request.superseded_by.is_some() {
+                continue;
+            }
             if !mark.is_passed() {
                 self.save_drill_mark(archive, mark);
                 continue;

@@ -1,24 +1,45 @@
-//! Finds the properties and vectors of an existing collection that a merge must not erase, because its file has no
-//! column for them.
+//! Finds the properties and vectors of an existing collection that a merge must not erase, because its archive says
+//! nothing about them.
 //!
 //! `--force-schema`, `--skip-vectors`, `--skip-references` and `--replace` are consent to their loss. A vector that the
 //! server computes is not lost. In all methods, `there` is the schema of the collection to merge into.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::archive::{Archive, Selection};
 use crate::commands::receiver::{AbsentColumns, erasable_vectors};
-use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::schema_mismatches::check_objects_match_schema;
+use crate::commands::restore::{ArchivePlan, RestoreOptions};
 use crate::error::Result;
-use crate::format::PropertyChange;
-use crate::model::{Definition, Tenant, stored_name};
+use crate::format::{PropertyChange, ProtectedParts};
+use crate::model::{DataType, Definition, Tenant, stored_name};
 
 impl RestoreOptions {
+    /// The parts of existing objects that this restore erases only if the archive says that they are empty.
+    /// `absent_vectors` are those that the job leaves out of all objects.
+    pub(in crate::commands::restore) fn protected_parts(
+        &self,
+        archive: &Archive,
+        there: &Definition,
+        absent_vectors: &BTreeSet<String>,
+    ) -> Result<Arc<ProtectedParts>> {
+        let rules = self.rules_for_writing_target(archive);
+        if self.replace || !rules.may_overwrite_existing() {
+            return Ok(Arc::default());
+        }
+        let renamed = || {
+            self.reshape
+                .schema_with_renames_applied(archive.last_definition())
+        };
+        let source = archive.is_ours().then(renamed).transpose()?;
+        rules.protected_parts(there, source.as_ref(), self.skip_vectors, absent_vectors)
+    }
+
     /// True if this restore may overwrite objects with the rows of another program's file, and has no consent to the
-    /// loss of the columns that the file lacks. A merge of selected properties has its own rule.
+    /// loss of the columns that the file lacks. A merge of selected properties lacks the others on purpose.
     pub(in crate::commands::restore) fn protects_absent_columns(&self, archive: &Archive) -> bool {
         let rules = self.rules_for_writing_target(archive);
         archive.columns().is_some()
@@ -27,7 +48,8 @@ impl RestoreOptions {
             && !(rules.is_narrowed || self.replace || self.force_schema)
     }
 
-    /// The properties of the schema `there` that the file has no column for, and that this restore must not erase.
+    /// The properties of the schema `there` that the file has no column for, and that this restore must not erase. No
+    /// column can supply a `blobHash`.
     pub(in crate::commands::restore) fn protected_properties(
         &self,
         archive: &Archive,
@@ -38,11 +60,25 @@ impl RestoreOptions {
         }
         let named = named_properties(archive);
         let mut absent = there.properties()?;
-        absent.retain(|it| !named.contains(&stored_name(&it.name)));
+        absent.retain(|it| {
+            it.data_type == DataType::BlobHash || !named.contains(&stored_name(&it.name))
+        });
         if self.skip_references {
             absent.retain(|it| !it.is_reference());
         }
         Ok(absent.into_iter().map(|it| it.name).collect())
+    }
+}
+
+impl ArchivePlan {
+    /// The parts of existing objects that the planned restore erases only if the archive says that they are empty.
+    pub(in crate::commands::restore) fn protected_parts(&self) -> Result<Arc<ProtectedParts>> {
+        let Some(there) = self.target.schema_to_merge_into() else {
+            return Ok(Arc::default());
+        };
+        let absent_vectors = &self.selection.left_out;
+        self.request
+            .protected_parts(&self.archive, there, absent_vectors)
     }
 }
 
@@ -77,7 +113,7 @@ fn named_vectors(file: &Archive) -> BTreeSet<String> {
 }
 
 impl Precheck<'_> {
-    /// The columns that another program's file lacks, and that only `--force-schema` would let this merge erase.
+    /// The columns that another program's file lacks in all rows, and that only `--force-schema` would let this merge erase.
     pub fn absent_columns(
         &self,
         contents: &Contents,
@@ -96,21 +132,26 @@ impl Precheck<'_> {
         Ok(absent)
     }
 
-    /// The columns whose values make the job keep an existing object. For a merge of selected properties these are
-    /// only vectors, because its schema already tells which properties it lacks.
-    pub fn protected_columns(
+    /// The parts about which some row of another program's file says nothing, and that only `--force-schema` would let
+    /// this merge erase.
+    pub fn unstated_parts(
         &self,
         contents: &Contents,
         there: Option<&Definition>,
     ) -> Result<AbsentColumns> {
+        let mut unstated = AbsentColumns::from(contents.unstated.clone());
+        // A merge of selected properties has its own check for the others, and for the vectors that no row has.
         let rules = self.request.rules_for_writing_target(self.archive);
-        match there {
-            Some(there) if rules.is_narrowed => {
-                let lacking = self.recomputed_and_absent_vectors(contents, Some(there))?;
-                rules.vectors_kept_by_selection(&lacking, there)
-            }
-            _ => self.absent_columns(contents, there),
+        if rules.is_narrowed {
+            let selected = self.definition.properties()?;
+            unstated.properties.retain(|path| {
+                let name = path.split('.').next().unwrap_or(path);
+                selected.iter().any(|it| stored_name(&it.name) == name)
+            });
+            let absent = self.recomputed_and_absent_vectors(contents, there)?;
+            unstated.vectors.retain(|name| !absent.contains(name));
         }
+        Ok(unstated)
     }
 
     /// Fails if the objects do not match the schema. A hint that offers `--force-schema` says what that would erase.
@@ -119,7 +160,7 @@ impl Precheck<'_> {
         contents: &Contents,
         there: Option<&Definition>,
     ) -> Result<()> {
-        let mut absent = self.absent_columns(contents, there)?;
+        let mut absent = self.unstated_parts(contents, there)?;
         if !absent.is_empty()
             && self.has_mismatches(contents, there)
             && !there.unwrap_or(self.definition).has_tenants()?

@@ -4,6 +4,7 @@
 //! of problems are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
@@ -13,6 +14,7 @@ use crate::commands::restore::precheck::affected_objects::AffectedObjects;
 use crate::commands::restore::precheck::dimensions::DimensionCounts;
 use crate::commands::restore::precheck::duplicates::RepeatedIds;
 use crate::count::counted;
+use crate::format::{PartNames, ProtectedParts};
 use crate::journal::{StageProgress, StateDir};
 use crate::model::{Definition, Tenant};
 use crate::retry::Policy;
@@ -44,6 +46,9 @@ pub(in crate::commands::restore) struct Contents {
     pub misfits: BTreeMap<String, (AffectedObjects, String)>,
     /// The number of objects with at least one value that cannot get its new type.
     pub misfit_objects: u64,
+    /// The protected parts of existing objects about which some row of another program's file says nothing.
+    #[serde(skip)]
+    pub unstated: PartNames,
     /// Ids that occur more than once in a document of another program, by tenant.
     #[serde(skip)]
     pub repeated: BTreeMap<Tenant, RepeatedIds>,
@@ -107,6 +112,7 @@ impl Contents {
             unfit_values,
             misfits,
             misfit_objects,
+            unstated,
             // These are known only for the whole archive.
             distinct_ids: _,
             repeated: _,
@@ -131,6 +137,8 @@ impl Contents {
                 .merge(some);
         }
         self.misfit_objects += misfit_objects;
+        self.unstated.properties.extend(unstated.properties);
+        self.unstated.vectors.extend(unstated.vectors);
     }
 
     pub(super) fn count_object(&mut self, tenant: &Tenant) {
@@ -151,6 +159,8 @@ pub(in crate::commands::restore) struct CheckCriteria<'a> {
     /// The archived schema, under which a server has accepted the objects, with the new names of its properties. `None`
     /// unless the archive is an unedited one of this program.
     pub accepted: Option<&'a Definition>,
+    /// The parts of existing objects that a merge of another program's file protects.
+    pub protected: Arc<ProtectedParts>,
     /// The part of the archive that is restored.
     pub selection: &'a Selection,
     /// True to check the types of values, too.

@@ -69,8 +69,8 @@ pub(super) struct SelectedPart {
     /// The number of objects that had expired at the start.
     #[serde(default)]
     pub expired: u64,
-    /// The columns that the file lacks, and whose values a merge must not erase. Comparisons ignore them. Empty in jobs
-    /// of earlier releases.
+    /// The columns that the file lacks in all rows, and whose values a merge must not erase. Comparisons ignore them.
+    /// Empty in jobs of earlier releases.
     #[serde(default, skip_serializing_if = "AbsentColumns::is_empty")]
     pub protected: AbsentColumns,
 }
@@ -166,7 +166,15 @@ impl Precheck<'_> {
         let read = async || {
             let accepted = self.renamed_schema_if_unedited()?;
             let policy = self.session.context().policy;
+            let protected = match there {
+                Some(there) if !self.archive.is_ours() => {
+                    self.request
+                        .protected_parts(self.archive, there, &selection.left_out)?
+                }
+                _ => Arc::default(),
+            };
             let measure = CheckCriteria {
+                protected,
                 accepted: accepted.as_ref(),
                 definition: self.definition,
                 there,

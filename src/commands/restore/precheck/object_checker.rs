@@ -3,12 +3,16 @@
 //! The checker only counts what does not match. `summary` decides which objects it sees, and `schema_mismatches`
 //! decides which findings stop the restore.
 
+use std::sync::Arc;
+
 use crate::archive::{Selection, TenantEntry, dimensions};
 use crate::commands::restore::precheck::affected_objects::AffectedObjects;
 use crate::commands::restore::precheck::contents::{CheckCriteria, Contents};
 use crate::commands::restore::precheck::values::json_fits_property;
 use crate::error::Result;
-use crate::format::{DeclaredPropertiesAndVectors, undeclared_member_paths};
+use crate::format::{
+    DeclaredPropertiesAndVectors, PartNames, ProtectedParts, undeclared_member_paths,
+};
 use crate::model::{Key, ObjectId, PropertyType, Times};
 use crate::pipe::{Vector, Visit};
 
@@ -24,6 +28,9 @@ pub(super) struct ObjectChecker {
     is_foreign: bool,
     /// True if the current object has a value that cannot get its new type.
     has_misfit: bool,
+    protected: Arc<ProtectedParts>,
+    /// The protected parts that the current object has named so far.
+    named: PartNames,
 }
 
 impl ObjectChecker {
@@ -44,6 +51,8 @@ impl ObjectChecker {
             with_types: measure.with_types,
             is_foreign,
             has_misfit: false,
+            protected: measure.protected.clone(),
+            named: PartNames::default(),
         })
     }
 
@@ -93,6 +102,7 @@ impl Visit for ObjectChecker {
     }
 
     fn property(&mut self, name: &str, json: &str) -> Result<()> {
+        self.protected.note_property(&mut self.named, name, json);
         if json == "null" {
             if self.declared.property(name).is_none() {
                 self.found.undeclared_nulls.insert(name.to_owned());
@@ -121,7 +131,8 @@ impl Visit for ObjectChecker {
         Ok(())
     }
 
-    fn misfit(&mut self, name: &str, _: &str, reason: &str) -> Result<()> {
+    fn misfit(&mut self, name: &str, json: &str, reason: &str) -> Result<()> {
+        self.protected.note_property(&mut self.named, name, json);
         let kind = self.declared.property(name).map(PropertyType::type_name);
         let what = format!("`{name}` as {}", kind.unwrap_or_default());
         let first = || (AffectedObjects::default(), reason.to_owned());
@@ -136,6 +147,7 @@ impl Visit for ObjectChecker {
     }
 
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
+        self.protected.note_vector(&mut self.named, name, vector);
         let name = name.unwrap_or_default();
         if !self.declared.has_vector(name) {
             let strange = &mut self.found.strange_vectors;
@@ -150,6 +162,9 @@ impl Visit for ObjectChecker {
 
     fn end(&mut self) -> Result<()> {
         self.found.misfit_objects += u64::from(std::mem::take(&mut self.has_misfit));
+        let named = std::mem::take(&mut self.named);
+        self.protected
+            .add_unstated(&named, &mut self.found.unstated);
         Ok(())
     }
 

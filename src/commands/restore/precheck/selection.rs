@@ -49,7 +49,7 @@ impl Precheck<'_> {
                 require_all_rejects_found(retry, contents.count)?;
             }
             self.refuse_mismatches(contents, there.as_ref()).await?;
-            protected = self.protected_columns(contents, there.as_ref())?;
+            protected = self.absent_columns(contents, there.as_ref())?;
             self.require_moved_tenant(contents)?;
 
             if self.session.is_dry_run {

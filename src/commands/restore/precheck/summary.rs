@@ -261,6 +261,7 @@ mod tests {
             let measure = CheckCriteria {
                 definition: &definition,
                 there: None,
+                protected: Default::default(),
                 accepted: None,
                 selection: &selection,
                 with_types: false,
@@ -291,6 +292,7 @@ mod tests {
             let measure = CheckCriteria {
                 definition: &definition,
                 there: None,
+                protected: Default::default(),
                 accepted: None,
                 selection: &selection,
                 with_types: false,
@@ -330,6 +332,7 @@ mod tests {
             let measure = CheckCriteria {
                 definition: &definition,
                 there: None,
+                protected: Default::default(),
                 accepted: None,
                 selection: &Selection::default(),
                 with_types: true,
@@ -395,6 +398,7 @@ mod tests {
         let measure = CheckCriteria {
             definition: &definition,
             there: None,
+            protected: Default::default(),
             accepted: None,
             selection: &selection,
             with_types: false,

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use crate::catalog::{Absence, CollectionChoice, PointSize, is_half_or_more_lost};
+use crate::catalog::{
+    Absence, CollectionChoice, Halving, Obstacle, PointSize, is_half_or_more_lost,
+};
 use crate::commands::status::context::StatusContext;
 use crate::commands::status::finding::{Finding, join_first_few_names};
 use crate::commands::status::server::ServerState;
 use crate::count::{counted, grouped};
 
 /// A collection that has a usable archive, together with the newest such archive.
-pub(super) struct ArchivedCollection<'a> {
+pub(in crate::commands::status) struct ArchivedCollection<'a> {
     /// The name by which the collection is backed up: its own name or an alias.
     pub name: &'a str,
     /// The collection's archives, and which of them a restore would take.
@@ -32,7 +34,9 @@ fn missing_collections_message(names: &[&str]) -> String {
 
 impl<'a> StatusContext<'a> {
     /// The selected collections that have a usable archive, except those that an unfinished job writes to.
-    pub(super) fn selected_collections_with_usable_archive(&self) -> Vec<ArchivedCollection<'a>> {
+    pub(in crate::commands::status) fn selected_collections_with_usable_archive(
+        &self,
+    ) -> Vec<ArchivedCollection<'a>> {
         let with_archive = |(name, chosen): (&'a str, &'a CollectionChoice<'a>)| {
             let place = chosen.newest?;
             Some(ArchivedCollection {
@@ -64,7 +68,10 @@ impl<'a> StatusContext<'a> {
         let (there, mut missing): (Vec<_>, Vec<_>) = all
             .iter()
             .partition(|it| server.has_collection_or_alias(it.name));
-        missing.retain(|it| !matches!(it.chosen.absence, Some(Absence::Replaced { .. })));
+        missing.retain(|it| {
+            !matches!(it.chosen.absence, Some(Absence::Replaced { .. }))
+                && !server.forbidden.contains(it.chosen.collection)
+        });
         let lost = Vec::from_iter(
             missing
                 .iter()
@@ -84,16 +91,19 @@ impl<'a> StatusContext<'a> {
         let is_large = there.is_empty() || self.is_server_half_lost(server, &there, &lost);
         // A collection that had shrunk before it disappeared gets its commands in the finding about that earlier loss.
         missing.retain(|it| !self.archives_show_unaccepted_loss(it.chosen));
-        // Applications delete collections routinely. That is a problem only if the request names the collection, or if
-        // half of all objects are gone.
+        // Applications delete collections routinely. That is a problem only if something still asks for the collection,
+        // or if half of all objects are gone.
+        let is_asked_for = |it: &ArchivedCollection<'_>| {
+            named.contains(it.name) || self.is_unaccepted_target(server, it)
+        };
         let (wanted, routine): (Vec<_>, Vec<_>) = missing
             .into_iter()
-            .partition(|it| named.contains(it.name) || is_large && it.chosen.absence.is_none());
+            .partition(|it| is_asked_for(it) || is_large && it.chosen.absence.is_none());
+        let outlasts_backups = wanted.iter().any(|it| is_asked_for(it));
         let wanted = Vec::from_iter(wanted.iter().map(|it| it.name));
         let mut findings = Vec::new();
         if !wanted.is_empty() {
-            let is_named = wanted.iter().any(|it| named.contains(*it));
-            findings.push(self.missing_collections_problem(&wanted, is_named));
+            findings.push(self.missing_collections_problem(&wanted, outlasts_backups));
         }
         if !routine.is_empty() {
             findings.push(self.missing_collections_note(&routine));
@@ -108,37 +118,66 @@ impl<'a> StatusContext<'a> {
                         .with_collections(&[name]),
                 );
             } else if let Some(halving) = server.halvings.get(name) {
-                let message = format!(
-                    "`{name}` has {}, and its last archive {}",
-                    counted(halving.after, halving.noun),
-                    grouped(halving.before)
-                );
-                let loss = self.count_loss_by_cause(
-                    it.place,
-                    server.object_count(it.name),
-                    Timestamp::MAX,
-                );
-                findings.push(self.build_finding_advising_backup(|backup| {
-                    self.shrunk_collection_problem(name, &loss, message.clone(), backup)
-                }));
+                findings.push(self.halved_collection_problem(server, it, halving));
                 to_restore.insert(name.to_owned());
             }
         }
         (findings, to_restore)
     }
 
-    /// The problem about the missing collections with these `names`. `is_named` is true if the request names one of them.
-    fn missing_collections_problem(&self, names: &[&str], is_named: bool) -> Finding {
+    /// The problem about the `archived` collection, which has this `halving` on the server. If inactive or new tenants
+    /// would blur the numbers, the message has those of the active tenants.
+    fn halved_collection_problem(
+        &self,
+        server: &ServerState,
+        archived: &ArchivedCollection<'_>,
+        halving: &Halving,
+    ) -> Finding {
+        let name = archived.name;
+        let mut message = format!(
+            "`{name}` has {}, and its last archive {}",
+            counted(halving.after, halving.noun),
+            grouped(halving.before)
+        );
+        let mut left = server.object_count(name);
+        let is_counted_whole = left == Some(halving.after) && !server.has_inactive_tenants(name);
+        if !is_counted_whole
+            && let Some(active) = server.active_tenants_of(name)
+            && active.is_halved()
+        {
+            message = active.describe(name);
+            left = left.or(archived.size.estimate.checked_sub(active.lost_objects()));
+        }
+        let loss = self.count_loss_by_cause(archived.place, left, Timestamp::MAX);
+        self.build_finding_advising_backup(|backup| {
+            self.shrunk_collection_problem(name, &loss, message.clone(), backup)
+        })
+    }
+
+    /// True if an alias or a reference property on the server leads to the `missing` collection. False if the user has
+    /// accepted its loss, or if a backup has found that loss, which is then a problem of its own.
+    fn is_unaccepted_target(&self, server: &ServerState, missing: &ArchivedCollection<'_>) -> bool {
+        let is_accepted = self.choice.holdings.archives[missing.place].is_accepted;
+        let obstacle = self.choice.obstacle_to_restore(missing.chosen);
+        server.leads_to(missing.chosen.collection)
+            && !is_accepted
+            && !matches!(obstacle, Some(Obstacle::Deleted(_)))
+    }
+
+    /// The problem about the missing collections with these `names`. `outlasts_backups` is true if a backup would not end
+    /// it.
+    fn missing_collections_problem(&self, names: &[&str], outlasts_backups: bool) -> Finding {
         let message = missing_collections_message(names);
         let restore = match self.commands_to_restore_missing(names) {
             Ok(restore) => restore,
             Err(conflict) => return conflict.problem(message, names),
         };
         self.build_finding_advising_backup(|backup| {
-            let otherwise = if is_named {
-                "take it out of the backups"
+            let exclusion = self.advice_to_exclude(names);
+            let otherwise = if outlasts_backups {
+                exclusion
             } else {
-                backup
+                format!("{backup}, or {exclusion}")
             };
             let remedy = format!(
                 "{}; or, if the deletion is intended, {otherwise}",
@@ -200,6 +239,7 @@ impl<'a> StatusContext<'a> {
             .iter()
             .filter(|it| server.halvings.contains_key(it.name));
         self.unfinished_targets.is_empty()
+            && server.forbidden.is_empty()
             && !self.request.is_narrowed
             && !self
                 .collections_to_check_for_restore()

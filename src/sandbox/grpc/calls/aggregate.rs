@@ -28,6 +28,8 @@ pub(in crate::sandbox::grpc) fn aggregate(
     }
     let count = match filter {
         _ if !request.objects_count => 0,
+        // With a limit, the server asks no other replica.
+        None if request.limit.is_some() => partition.objects.len(),
         None => call.count(&class.name, &request.tenant, partition.objects.len()),
         Some(filter) => filter
             .matches(&partition.objects, call.store.node_number())

@@ -265,6 +265,8 @@ pub(in crate::sandbox::grpc) struct AggregateRequest {
     pub(in crate::sandbox::grpc) tenant: String,
     #[prost(bool, tag = "20")]
     pub(in crate::sandbox::grpc) objects_count: bool,
+    #[prost(uint32, optional, tag = "32")]
+    pub(in crate::sandbox::grpc) limit: Option<u32>,
     #[prost(message, optional, tag = "40")]
     pub(in crate::sandbox::grpc) filters: Option<Filters>,
 }

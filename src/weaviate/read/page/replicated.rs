@@ -130,7 +130,7 @@ impl Client {
         {
             let mut evidence = collection.evidence.lock();
             evidence.needs_count |= !has_all_ids;
-            if self.has_node_urls() && self.counts_by_replica_majority() {
+            if self.has_node_urls() && self.counts_by_replica_majority(&collection.name) {
                 *evidence.deleted.get_or_insert(0) += (asked - read.len()) as u64;
             }
             let has_missed = read.iter().any(was_missed);

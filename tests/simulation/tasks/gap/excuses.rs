@@ -68,7 +68,7 @@ const SENTENCES: [(Excuse, &str); 13] = [
     ),
     (
         Excuse::OwnCollection,
-        "A resumed job can overwrite writes to a collection that it has created.",
+        "A job can overwrite a write that coincides with one of its batches,",
     ),
     (
         Excuse::NotVerified,

@@ -1,6 +1,7 @@
 //! Sorts the members of a foreign object by their meaning, as the mapping says. Their values stay as they are.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use crate::archive::layout::foreign::columns::ObservedColumns;
 use crate::archive::layout::foreign::mapping::{
@@ -57,6 +58,8 @@ pub(super) struct MembersByMeaning<'a> {
     pub properties: Vec<(RawJsonMember<'a>, String)>,
     /// Cells with the JSON of a value, each with the name of its property.
     pub exact: Vec<(RawJsonMember<'a>, String)>,
+    /// The declared properties whose cells are empty. A row of a table has no members for them.
+    pub empty: Vec<String>,
     /// The cell with the properties and vectors for which an archive had no column.
     pub extra: Option<&'a str>,
     /// The first property that is not within `properties`.
@@ -142,6 +145,27 @@ impl<'a> MembersByMeaning<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Records the declared properties for which the `header` of a table has a column, and its row none of these
+    /// `members`.
+    pub fn assign_empty_cells(
+        &mut self,
+        mapping: &ColumnMapping,
+        header: &[String],
+        members: &[RawJsonMember<'_>],
+        context: RowContext,
+    ) {
+        let filled = BTreeSet::from_iter(members.iter().map(|(name, _)| &**name));
+        for column in header.iter().filter(|it| !filled.contains(it.as_str())) {
+            let (target, also) = mapping.target(column, "null", context);
+            self.empty.extend(also);
+            if let ColumnTarget::Property(name) = target
+                && mapping.property(&name).is_some()
+            {
+                self.empty.push(name);
+            }
+        }
     }
 
     /// True if `--column` has left out a value, and no property and no vector has one.

@@ -24,7 +24,7 @@ use crate::commands::compare::diff::report::Comparison;
 use crate::commands::compare::diff::sorted_tenants::SortedTenants;
 use crate::commands::compare::diff::{PAGE, sort};
 use crate::commands::listing::pages::{Pages, ParallelPages};
-use crate::commands::live::assurance::{StaleReplicaCheck, warn_of_unproven_read};
+use crate::commands::live::assurance::{StaleReplicaCheck, describe_unmeasured_read};
 use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, identify_collection,
@@ -187,8 +187,8 @@ impl InspectedEnd {
         })
     }
 
-    /// Notes in the result that the read of a live end is not proven to have seen every replica, and warns if `warns`
-    /// is set. With the consistency level `all`, that makes the result incomplete.
+    /// Notes in the result that the read of a live end is not proven to have seen every replica. If `warns` is set,
+    /// warns of an unmeasured read. With the consistency level `all`, that makes the result incomplete.
     pub fn report_unproven_read(
         &self,
         session: &Session,
@@ -199,8 +199,8 @@ impl InspectedEnd {
         let EndContent::Live(live) = &self.holds else {
             return;
         };
-        if warns && assurance == ReplicaReadGuarantee::Unproven {
-            warn_of_unproven_read(session, &live.client, &live.name);
+        if warns && assurance == ReplicaReadGuarantee::Unmeasured {
+            session.warn(&describe_unmeasured_read(&live.client, &live.name));
         }
         found.notes.push(format!("{}: {assurance}", self.title));
         if live.client.replicas().consistency == Consistency::All {

@@ -12,7 +12,7 @@ use crate::commands::copy::migration::batch::ReferredObjects;
 use crate::commands::copy::sync::activation::Window;
 use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::{Version, VersionReader};
-use crate::commands::receiver::{Contents, DanglingReferenceFinder};
+use crate::commands::receiver::{Contents, DanglingReferenceFinder, HashedContent};
 use crate::error::Result;
 use crate::model::{Key, Renames};
 use crate::pipe::{Page, Reject, Selection};
@@ -21,7 +21,7 @@ use crate::weaviate::ObjectChangeKind;
 /// What holds for an object at the point of a window at which it is copied.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// The targets of its references may follow. A list that lacks one is postponed, and the object is rejected for now.
+    /// The targets of its references may follow. If one is missing, the object is postponed.
     Early,
     /// It is written without references, only so that others can refer to it. Its centroid must wait for other vectors.
     Provisional,
@@ -51,7 +51,7 @@ impl Chosen {
 }
 
 impl StandbyUpdater<'_> {
-    fn batch_size(&self) -> usize {
+    pub(super) fn batch_size(&self) -> usize {
         let asked = self.member.session.tuning.batch_size;
         (asked.unwrap_or(u32::MAX) as usize).clamp(1, self.copier.comparison.objects_per_request())
     }
@@ -72,15 +72,31 @@ impl StandbyUpdater<'_> {
         chosen: Chosen,
         turn: Turn,
     ) -> Result<()> {
-        let mut changed = window.reader_of(&self.scan.changed);
-        while let Some(keys) = self.next_key_batch(&mut changed, chosen).await? {
+        let changed = window.reader_of(&self.scan.changed);
+        self.copy_listed_objects(changed, chosen, turn).await
+    }
+
+    /// Copies the objects of a window that could not be completed in their early turn.
+    pub(super) async fn copy_postponed_objects(&self, window: &Window) -> Result<()> {
+        let postponed = window.reader_of(&self.postponed);
+        self.copy_listed_objects(postponed, Chosen::All, Turn::Final)
+            .await
+    }
+
+    async fn copy_listed_objects(
+        &self,
+        mut listed: VersionReader<'_>,
+        chosen: Chosen,
+        turn: Turn,
+    ) -> Result<()> {
+        while let Some(keys) = self.next_key_batch(&mut listed, chosen).await? {
             self.copy_or_delete(&keys, turn).await?;
         }
         Ok(())
     }
 
     /// Copies these objects, and deletes from the standby those that the source has deleted since the scan.
-    async fn copy_or_delete(&self, keys: &[Key], turn: Turn) -> Result<()> {
+    pub(super) async fn copy_or_delete(&self, keys: &[Key], turn: Turn) -> Result<()> {
         let vanished = self.copy_differing_objects(keys, turn).await?;
         if vanished.is_empty() {
             return Ok(());
@@ -111,7 +127,7 @@ impl StandbyUpdater<'_> {
             .check_max_deletes(&self.scan.counts.losses, all)
     }
 
-    async fn next_key_batch(
+    pub(super) async fn next_key_batch(
         &self,
         keys: &mut VersionReader<'_>,
         chosen: Chosen,
@@ -231,18 +247,16 @@ impl StandbyUpdater<'_> {
 
         // Mark the failed objects as uncertain, or the next sync would trust the version that an earlier one has
         // recorded.
-        if !failed.is_empty() {
-            standby
-                .record
-                .source
-                .set_version_of_keys(&Vec::from_iter(failed.keys().cloned()), Version::Uncertain)?;
-        }
+        let failed_keys = Vec::from_iter(failed.keys().cloned());
+        standby
+            .record
+            .source
+            .set_version_of_keys(&failed_keys, Version::Uncertain)?;
         // While a replica is down, no version is recorded, so that a later sync brings the objects to that replica.
         // A provisional object stays uncertain too, so that it is completed even after a kill.
         if self.member.target.client.degraded().is_none() && turn != Turn::Provisional {
             let complete = ours.iter().filter(|(key, _)| !failed.contains_key(key));
-            let version = |updated| Version::from_update_time(updated, standby.source_time);
-            let versions = complete.map(|(key, it)| (key.clone(), version(it.times.updated)));
+            let versions = complete.map(|(key, it)| (key.clone(), self.copied_version(it)));
             standby.record.source.add(versions)?;
         }
 
@@ -252,12 +266,24 @@ impl StandbyUpdater<'_> {
         // An object that neither the source nor the standby has any more is not missing.
         let is_settled = |key: &Key| is_in_source(key) || !theirs.contains_key(key);
         let (settled, extra): (Vec<Key>, _) = keys.iter().cloned().partition(is_settled);
-        {
-            let mut rejected = self.rejected.lock();
-            settled.iter().for_each(|key| drop(rejected.remove(key)));
+        let mut rejected = self.rejected.lock();
+        settled.iter().for_each(|key| drop(rejected.remove(key)));
+        if turn == Turn::Early {
+            self.postponed
+                .set_version_of_keys(&failed_keys, Version::Uncertain)?;
+        } else {
             rejected.extend(failed);
         }
         Ok(extra)
+    }
+
+    /// Returns the version to record for an object of the source that the standby has in full.
+    fn copied_version(&self, content: &HashedContent) -> Version {
+        match Version::from_update_time(content.times.updated, self.standby.source_time) {
+            // The next sync also compares an object without a version, but does not doubt that its centroid is indexed.
+            Version::Uncertain if self.copier.has_centroid_vectors() => Version::Deleted,
+            version => version,
+        }
     }
 
     /// Returns the keys of the objects that the standby has in full, except for references to objects that the source
@@ -285,16 +311,11 @@ impl StandbyUpdater<'_> {
         Ok(found)
     }
 
-    pub(super) fn has_centroid_vectors(&self) -> bool {
-        let shape = &self.copier.comparison.target.shape;
-        !shape.centroids.vectors.is_empty()
-    }
-
     /// Returns those of these objects whose centroid vectors an interrupted sync may have left out of the index. They
     /// must be written again in full, because the server would undo a change of the vector alone.
     fn possibly_unindexed_centroid_keys(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
         let mut doubted = BTreeSet::new();
-        if !self.has_centroid_vectors() {
+        if !self.copier.has_centroid_vectors() {
             return Ok(doubted);
         }
         let mut versions = self.standby.record.source.reader_for_keys(keys);
@@ -318,16 +339,23 @@ impl StandbyUpdater<'_> {
         let target = &self.member.target;
 
         let mut differing = BTreeSet::new();
+        let mut existing = BTreeSet::new();
         let mut equal = Vec::new();
         let mut intents = Vec::new();
         let doubted = self.possibly_unindexed_centroid_keys(&page.keys)?;
         for (key, content) in ours {
-            if doubted.contains(key)
-                || theirs
-                    .get(key)
-                    .is_none_or(|it| !content.equals_existing_object(it))
-            {
+            let stored = theirs.get(key);
+            if turn == Turn::Provisional && stored.is_some() {
+                continue;
+            }
+            // The same references would give the same centroid, so the server must see the object without them.
+            let needs_reindexing = doubted.contains(key)
+                && stored.is_some_and(|it| content.equals_ignoring_computed_vectors(it));
+            if needs_reindexing || stored.is_none_or(|it| !content.equals_existing_object(it)) {
                 differing.insert(key.clone());
+                if stored.is_some() && content.has_references() && !needs_reindexing {
+                    existing.insert(key.clone());
+                }
             } else if target.has_replicas() {
                 // An equal object is still sent to the replicas, because an earlier sync may have ended before every
                 // replica had it.
@@ -367,7 +395,9 @@ impl StandbyUpdater<'_> {
                 objects: Some(differing),
                 ..Selection::default()
             });
-            rejects = self.write_page(selection.of(page)?, turn).await?;
+            rejects = self
+                .write_page(selection.of(page)?, &existing, turn)
+                .await?;
         }
         if !equal.is_empty() {
             target
@@ -389,8 +419,14 @@ impl StandbyUpdater<'_> {
         Ok(rejects)
     }
 
-    /// Writes objects as their `turn` allows, and counts the complete ones. Returns the rejected ones.
-    async fn write_page(&self, page: Page, turn: Turn) -> Result<Vec<Reject>> {
+    /// Writes objects as their `turn` allows, and counts the complete ones. Returns the rejected ones. The `existing`
+    /// objects are overwritten together with their references.
+    async fn write_page(
+        &self,
+        page: Page,
+        existing: &BTreeSet<Key>,
+        turn: Turn,
+    ) -> Result<Vec<Reject>> {
         let copier = &self.copier;
         let referred = match turn {
             Turn::Provisional => return copier.write_without_references(self.member, &page).await,
@@ -398,7 +434,7 @@ impl StandbyUpdater<'_> {
             Turn::Final => ReferredObjects::AreWritten,
         };
         let copied = copier
-            .write_page_referring_to(self.member, page, referred)
+            .write_page_keeping_references(self.member, page, existing, referred)
             .await?;
         self.done.lock().copied += copied.written.len() as u64;
         Ok([copied.refused, copied.unlinked].concat())

@@ -181,7 +181,10 @@ impl MakeSearchableStage<'_> {
 
         let mut cut_off: Vec<Miss> = misses.extract_if(.., |it| it.is_cut_off).collect();
         let is_open = !(misses.is_empty() && lost.is_empty());
-        let may_write = is_open && !target.rules.merge && self.is_unused_by_applications().await?;
+        let may_write = is_open
+            && !target.rules.merge
+            && !target.has_foreign_objects()?
+            && self.is_unused_by_applications().await?;
         if !(may_write && target.server_may_have_restarted().await?) {
             // Another program may have deleted the missing objects.
             target

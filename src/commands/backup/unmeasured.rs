@@ -1,0 +1,14 @@
+//! Says whether a finished backup counts as complete, although it could not measure its replicas.
+
+use crate::job::Verdict;
+use crate::journal::{Flag, State};
+
+/// Set in a backup whose only fault is that its read was unmeasured.
+pub(super) const ONLY_UNMEASURED: Flag = Flag::named("only unmeasured");
+
+/// True if the archive of this finished backup counts as complete. So does one that is only unmeasured, although its job
+/// exits 3: on such a server, no archive would ever be pruned otherwise.
+pub(in crate::commands) fn counts_as_complete_backup(job: &State) -> bool {
+    job.exit_code == Some(0)
+        || job.exit_code == Some(Verdict::Incomplete.exit_code()) && ONLY_UNMEASURED.is_in(job)
+}

@@ -1,0 +1,180 @@
+//! Without an index key, a checkpoint still shows nothing that encrypted archives hide.
+
+use std::path::Path;
+
+use elysiactl::sandbox::sample_definition;
+use support::program::{Exit, Moment, World, start};
+
+const BACKUP: &str = "col backup Shop -o out --encrypt-to @public --batch-size 2 --workers 1";
+const CHECKPOINT: &str = "--checkpoint shared";
+const BATCH: (&str, &str) = ("POST", "/v1/batch/objects");
+const PAGE: (&str, &str) = ("GET", "/v1/objects?class=Shop&limit=2");
+
+/// A collection whose schema contains `SECRET`, and the key pair `key` and `public`.
+fn world() -> World {
+    let world = World::with_objects(0).over_rest();
+    let mut definition = sample_definition("Shop");
+    definition["description"] = "SECRET".into();
+    world.store().create(&definition).unwrap();
+    world.store().fill("Shop", 10, 4, 1);
+    let public = world.run("key new key").succeeds().stdout;
+    std::fs::write(world.at("public"), public).unwrap();
+    world
+}
+
+/// True if a file below `path` shows the schema or the command.
+fn is_readable(path: &Path) -> bool {
+    if let Ok(entries) = std::fs::read_dir(path) {
+        return entries
+            .into_iter()
+            .any(|it| is_readable(&it.unwrap().path()));
+    }
+    let bytes = std::fs::read(path).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    text.contains("SECRET") || text.contains("request.json")
+}
+
+#[track_caller]
+fn assert_hidden(world: &World) {
+    assert!(!is_readable(&world.path().join("shared")));
+}
+
+#[test]
+fn a_new_backup_keeps_its_job_in_the_state_directory() {
+    let world = world();
+    world.run_killed(&format!("{BACKUP} {CHECKPOINT}"), 2, PAGE, Moment::Before);
+    assert_hidden(&world);
+    let mut resume = world.command(&format!("jobs resume {}", world.unfinished().unwrap()));
+    resume.env("ELYSIACTL_CHECKPOINT", "shared");
+    start(resume).wait().succeeds();
+    assert_hidden(&world);
+    assert_eq!(world.archives("out").len(), 1);
+
+    world
+        .run(&format!("col backup Shop {CHECKPOINT}"))
+        .succeeds();
+    assert!(is_readable(&world.path().join("shared")));
+}
+
+#[test]
+fn a_resume_without_names_finds_the_backup_in_the_state_directory() {
+    let world = world();
+    world.run_killed(&format!("{BACKUP} {CHECKPOINT}"), 2, PAGE, Moment::Before);
+    let mut resume = world.command("col backup --resume");
+    resume.env("ELYSIACTL_CHECKPOINT", "shared");
+    start(resume).wait().succeeds();
+    assert_hidden(&world);
+    assert_eq!(world.archives("out").len(), 1);
+}
+
+#[test]
+fn a_backup_that_needs_its_checkpoint_needs_an_index_key() {
+    let world = world();
+    world.run("key new index").succeeds();
+    for flags in ["--block-writes", "--partition 0/1 --run-id night"] {
+        let words = format!("{BACKUP} {CHECKPOINT} {flags}");
+        world
+            .run(&words)
+            .exits(Exit::Usage)
+            .assert_says("--index-key");
+        world.run(&format!("{words} --index-key index")).succeeds();
+        assert_hidden(&world);
+    }
+}
+
+#[test]
+fn a_backup_that_has_begun_keeps_its_checkpoint_and_a_new_one_beside_it_stores_nothing() {
+    let world = world();
+    world.run("key new index").succeeds();
+    let words = format!("{BACKUP} {CHECKPOINT} --resume");
+    world.run_killed(
+        &format!("{words} --index-key index"),
+        2,
+        PAGE,
+        Moment::Before,
+    );
+    let other = format!("col backup --all -o other --encrypt-to @public {CHECKPOINT}");
+    world.run(&other).succeeds();
+    assert_hidden(&world);
+
+    let listed = world
+        .run(&format!("jobs ls --json {CHECKPOINT}"))
+        .succeeds()
+        .json();
+    let jobs = Vec::from_iter(listed.iter().filter(|it| it["type"] == "job"));
+    assert_eq!(jobs.len(), 1, "{jobs:?}");
+    let id = jobs[0]["job"].as_str().unwrap();
+    world
+        .run(&format!("jobs resume {id} {CHECKPOINT}"))
+        .succeeds();
+    assert_hidden(&world);
+    assert_eq!(world.archives("out").len(), 1);
+}
+
+/// Restores the archive that `backup` makes with the secret in the file `key`, which moves while the job is stopped.
+fn restore_is_hidden_and_resumes(world: &World, backup: &str) {
+    let archive = world.run(backup).succeeds().path();
+    let restore = format!(
+        "col restore {} --name Copy --decrypt-with key --batch-size 2 --workers 1 {CHECKPOINT}",
+        archive.display()
+    );
+    world.run_killed(&restore, 2, BATCH, Moment::Before);
+    assert_hidden(world);
+    let listed = world
+        .run(&format!("jobs ls --json {CHECKPOINT}"))
+        .succeeds()
+        .json();
+    let resume = format!(
+        "jobs resume {} {CHECKPOINT}",
+        listed[0]["job"].as_str().unwrap()
+    );
+
+    std::fs::rename(world.at("key"), world.at("moved")).unwrap();
+    world
+        .run(&resume)
+        .exits(Exit::Unauthorised)
+        .assert_says("--decrypt-with");
+    world
+        .run(&format!("{resume} --decrypt-with moved"))
+        .succeeds();
+    world.assert_equal("Shop", "Copy");
+    assert_hidden(world);
+}
+
+#[test]
+fn a_restore_encrypts_its_checkpoint_for_the_key_of_its_archive() {
+    restore_is_hidden_and_resumes(&world(), BACKUP);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_encrypts_its_checkpoint_for_the_passphrase_of_its_archive() {
+    let world = world();
+    std::fs::write(world.at("key"), "four words or so").unwrap();
+    restore_is_hidden_and_resumes(&world, "col backup Shop -o out --passphrase-file key");
+}
+
+#[test]
+fn status_needs_no_key_of_a_finished_restore() {
+    let world = world();
+    world.run(&format!("{BACKUP} --verify")).succeeds();
+    let restore = "col restore --from out --latest Shop --name Copy --decrypt-with key";
+    world.run(&format!("{restore} {CHECKPOINT}")).succeeds();
+    std::fs::remove_file(world.at("key")).unwrap();
+    let status = world.run(&format!("status Shop --from out {CHECKPOINT}"));
+    assert!(!status.has("it is encrypted"), "{status:#?}");
+}
+
+#[test]
+fn a_clear_needs_the_key_of_its_archive_for_its_checkpoint() {
+    let world = world();
+    world.run("key new other").succeeds();
+    let clear = format!("col clear Shop --force --backup-to out --encrypt-to @public {CHECKPOINT}");
+    world
+        .run(&format!("{clear} --decrypt-with other"))
+        .exits(Exit::Usage);
+    assert_eq!(world.store().count("Shop"), 10);
+    world.run(&format!("{clear} --decrypt-with key")).succeeds();
+    assert_eq!(world.store().count("Shop"), 0);
+    assert_hidden(&world);
+}

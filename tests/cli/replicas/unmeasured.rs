@@ -1,0 +1,134 @@
+//! Servers that give no count of the majority. Through one address, nobody can tell what a replica lacks.
+
+use super::{Cluster, Setup, USUAL, WITHOUT_GRAPHQL};
+use support::program::Exit;
+
+const OLD: Setup = Setup {
+    version: "1.32.0",
+    ..USUAL
+};
+
+#[test]
+fn an_unmeasured_backup_exits_3_and_names_the_cure() {
+    for (setup, flags) in [(OLD, ""), (WITHOUT_GRAPHQL, "--transport rest")] {
+        let (cluster, all) = Cluster::with_gap(setup);
+        let backup = format!("col backup Article {flags} -q -o lacking");
+        let ended = cluster.world.run(&backup).exits(Exit::Incomplete);
+        ended.assert_has("--node-url").assert_has("node_urls");
+
+        let cured = format!("col backup Article {flags} {}", cluster.node_urls());
+        cluster.world.run(&cured).succeeds();
+        assert_eq!(cluster.archived().len(), all.len());
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_unmeasured_archive_is_the_latest_and_its_restore_or_verification_exits_3() {
+    for format in ["json", "jsonl", "parquet"] {
+        let cluster = Cluster::new(OLD);
+        let world = &cluster.world;
+        let proven = format!("col backup Article {}", cluster.node_urls());
+        world.run(&proven).succeeds();
+        cluster.store().fill("Article", 5, 4, 2);
+        let backup = format!("col backup Article --verify --format {format}");
+        world.run(&backup).exits(Exit::Incomplete);
+        let listed = world.run("backups ls").succeeds();
+        listed
+            .assert_has("replicas:unproven")
+            .assert_has("verified");
+
+        for words in [
+            "col verify latest:Article",
+            "col verify latest:Article --live",
+            "col restore --latest Article --name Copy --verify",
+            "col restore --latest Article --replace --force",
+            "backups drill --same-cluster",
+        ] {
+            let ended = world.run(words).exits(Exit::Incomplete);
+            ended.assert_has_words("the archive may lack objects");
+        }
+        assert_eq!(cluster.store().count("Copy"), 65);
+    }
+}
+
+#[test]
+fn fail_fast_saves_the_collections_after_an_unmeasured_one() {
+    let cluster = Cluster::new(OLD);
+    let other = elysiactl::sandbox::sample_definition("Note");
+    cluster.store().create(&other).unwrap();
+    let backup = "col backup Article Note --fail-fast";
+    cluster.world.run(backup).exits(Exit::Incomplete);
+    assert_eq!(cluster.world.archives("backups").len(), 2);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn retention_counts_unmeasured_archives() {
+    let world = Cluster::new(OLD).world;
+    for night in 1..=4 {
+        let backup = "col backup Article --keep-last 2 --verify --resume";
+        world.run(backup).exits(Exit::Incomplete);
+        assert_eq!(world.archives("backups").len(), night.min(2));
+        world.pass_hours(24);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_repeated_recovery_from_an_unmeasured_archive_still_exits_3() {
+    let world = Cluster::new(OLD).world;
+    world.run("col backup --all").exits(Exit::Incomplete);
+    let recovery = "col restore --all --name-suffix Copy --verify --resume";
+    for _ in 0..2 {
+        let ended = world.run(recovery).exits(Exit::Incomplete);
+        ended.assert_has_words("the archive may lack objects");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_unmeasured_copy_or_sync_exits_3() {
+    let cluster = Cluster::new(OLD);
+    let nodes = cluster.node_urls();
+    let sync = "col copy Article Standby --sync";
+    for words in ["col copy Article Copy", sync, sync] {
+        let ended = cluster.world.run(words).exits(Exit::Incomplete);
+        ended.assert_has("--node-url");
+    }
+    for words in ["col copy Article Proven", sync] {
+        cluster.world.run(&format!("{words} {nodes}")).succeeds();
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_restore_of_an_empty_unmeasured_archive_exits_3() {
+    let cluster = Cluster::new(OLD);
+    let mut definition = elysiactl::sandbox::sample_definition("Note");
+    definition["replicationConfig"] = serde_json::json!({"factor": 3});
+    cluster.store().create(&definition).unwrap();
+    cluster.miss(|store| store.fill("Note", 20, 4, 2));
+    cluster.world.run("col backup Note").exits(Exit::Incomplete);
+
+    let restore = "col restore --latest Note --name Copy --verify";
+    let ended = cluster.world.run(restore).exits(Exit::Incomplete);
+    ended.assert_has_words("the archive may lack objects");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_job_that_needs_no_measurement_succeeds_on_an_old_cluster() {
+    let cluster = Cluster::new(OLD);
+    let world = &cluster.world;
+    for words in [
+        "col backup Article --schema-only -o schema",
+        "col backup Article --consistency one",
+        "col restore --latest Article --name Copy --verify",
+        "col diff Article Copy",
+    ] {
+        world.run(words).succeeds();
+    }
+    let strict = "col diff Article Copy --consistency all";
+    world.run(strict).exits(Exit::Incomplete);
+}
