@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::commands::compare::diff::{CopiedPart, has_seen_source_change, verify_copy};
+use crate::commands::compare::diff::{
+    self, CopiedPart, UndoneWrites, has_seen_source_change, verify_copy,
+};
 use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
@@ -15,12 +17,13 @@ use crate::commands::copy::job_settings::{recorded_write_block_settings, switche
 use crate::commands::copy::never_copied::NeverCopied;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::commands::listing::reconcile;
+use crate::commands::listing::versions::Version;
 use crate::commands::live::assurance::StaleReplicaCheck;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::tenants::activation::TenantsToActivate;
 use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts, conflict_error};
+use crate::commands::receiver::{MergeOutcomeCounts, Supplier, TargetFacts, conflict_error};
 use crate::commands::recorded::notes::CATCH_UP;
 use crate::commands::session::OperationFuture;
 use crate::error::{Kind, Result};
@@ -34,6 +37,17 @@ use crate::weaviate::MAX_CLOCK_SKEW_MS;
 
 /// The maximum number of rejected objects that are looked up in the source.
 const MAX_LOOKED_UP: usize = 1_000;
+const NOT_COMPARED: &str = "source and target were not compared";
+
+/// The result of comparing the contents of a copy's source and target.
+pub(super) struct ComparedContents {
+    pub found: diff::Comparison,
+    /// The sentence about the objects that a cut-over has missed, if there are any.
+    pub never_copied: Option<String>,
+    /// True if the comparison has activated inactive tenants that the job was watching for the switch of an alias, so
+    /// that the earlier checks of these tenants no longer count.
+    pub has_ended_watch: bool,
+}
 
 impl CollectionCopy<'_> {
     /// True if `--ids` selects objects in a source with tenants, where several tenants may have the same id.
@@ -385,6 +399,30 @@ impl CollectionCopy<'_> {
 
     /// Runs `--verify`: compares the contents of every copied object with the source, and stores the result in `facts`.
     pub async fn verify_contents(&self, facts: &mut MemberFacts) -> Result<()> {
+        let compared = erased(self.compare_contents(facts, "verify", None)).await?;
+        let saw_change = has_seen_source_change(&compared.found);
+        let found = std::future::ready(Ok(compared.found));
+        let made = stage::run_verification(self.session, &self.target.folder, found).await;
+        let mut made = made.map_err(|error| error.within(NOT_COMPARED))?;
+
+        made.findings.extend(compared.never_copied);
+        facts.shared.verification = Some(made);
+        facts.saw_source_change |= saw_change;
+        if saw_change || compared.has_ended_watch {
+            facts.caught_up_by = None;
+            facts.shared.checked_by = None;
+        }
+        Ok(())
+    }
+
+    /// Compares the contents of every copied object with the source, from where an earlier attempt of the named stage has
+    /// stopped. With `undone`, contents differ only if a power cut has undone their write.
+    pub async fn compare_contents(
+        &self,
+        facts: &MemberFacts,
+        stage: &str,
+        undone: Option<&UndoneWrites>,
+    ) -> Result<ComparedContents> {
         let presence = &self.seen.presence;
         let mut copied = self.copied_tenants(facts)?;
         presence.track_tenants(&copied);
@@ -441,7 +479,8 @@ impl CollectionCopy<'_> {
             )?,
             is_kept: &|key, times, in_source| kept.contains(key, times, in_source),
             began: self.began,
-            progress: self.open_stage_progress("verify", facts).await?,
+            progress: self.open_stage_progress(stage, facts).await?,
+            undone,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),
             cut_over: facts
                 .cut_over_result()
@@ -456,12 +495,10 @@ impl CollectionCopy<'_> {
             },
         };
 
-        let mut saw_change = false;
         let comparison = async {
             let is_following = part.presence.is_some();
             let found = verify_copy(self.session, part).await?;
             kept.check_lookups()?;
-            saw_change = has_seen_source_change(&found);
             if is_following {
                 self.source_guard.require_same_collection().await?;
             }
@@ -470,19 +507,54 @@ impl CollectionCopy<'_> {
             }
             Ok(found)
         };
-        let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
-        let mut made = made.map_err(|error| error.within("source and target were not compared"))?;
+        let found: Result<diff::Comparison> = self.session.stop.cuts_short(comparison).await;
+        let found = found.map_err(|error| error.within(NOT_COMPARED))?;
 
-        if let Some(missed) = missed {
-            made.findings.extend(missed.take_finding()?);
+        let never_copied = missed.as_ref().map(NeverCopied::take_finding).transpose()?;
+        Ok(ComparedContents {
+            found,
+            never_copied: never_copied.flatten(),
+            has_ended_watch: has_watched && switches_aliases(&self.target.folder.state()?),
+        })
+    }
+
+    /// Looks whether the target's server has restarted, and records what that has done to the copied objects. Returns
+    /// true if it has compared both ends for that. Does nothing once applications may have moved to the target.
+    pub async fn check_for_restart(&self, job: &Job, facts: &mut MemberFacts) -> Result<bool> {
+        let target = &self.target;
+        if facts.cut_over_result().is_some() || facts.is_alias_switched().is_some() {
+            return Ok(false);
         }
-        facts.shared.verification = Some(made);
-        facts.saw_source_change |= saw_change;
-        if saw_change || has_watched && switches_aliases(&self.target.folder.state()?) {
-            facts.caught_up_by = None;
-            facts.shared.checked_by = None;
+        let Some(search) = target.check_for_restart(job, None).await? else {
+            return Ok(false);
+        };
+
+        loop {
+            let undone = Some(&search.writes);
+            let compared = erased(self.compare_contents(facts, "undone", undone)).await?;
+            if compared.has_ended_watch {
+                facts.caught_up_by = None;
+            }
+            if !UndoneWrites::lacks_earlier_findings(&compared.found) {
+                break;
+            }
+            target.forget_all_stage_progress()?;
         }
-        Ok(())
+
+        let found = search.writes.take_findings();
+        if self.request.sync.is_some() {
+            // A sync refuses a standby that a merge has changed. Its last stage copies these objects again.
+            let keys = Vec::from_iter(&found.undone | &found.doubtful);
+            let versions = self.open_source_versions_file()?;
+            versions.set_version_of_keys(&keys, Version::Uncertain)?;
+            versions.make_durable()?;
+        } else {
+            let made = facts.result_of_create_stage()?;
+            let command = |tenant: &Tenant| self.merge_command_for_hint(tenant);
+            target.record_undone_objects(found, made, &command).await?;
+        }
+        target.finish_search_for_undone_writes(search)?;
+        Ok(true)
     }
 
     /// The verdict on what the copy has read, and on its comparisons with the source.

@@ -101,6 +101,15 @@ impl Copy<'_> {
         ) {
             erased(self.repeat_outdated_catch_up(&mut group)).await?;
         }
+        if matches!(
+            stage,
+            Stage::CatchUp | Stage::CutOver | Stage::MakeSearchable
+        ) {
+            for (member, facts) in &mut group {
+                let checked = erased(member.check_for_restart(job, facts)).await;
+                checked.map_err(|error| error.of_member(member.number))?;
+            }
+        }
 
         match stage {
             Stage::Create => create_or_check_target_collections(group).await?,
@@ -292,6 +301,14 @@ impl Verb for Copy<'_> {
                 let opened = member.open_objects_pass(job, facts).await;
                 let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
                 let sink = member.wrap_in_training_sink(sink, job, facts)?;
+                let made = facts.result_of_create_stage()?;
+                let objects = member.seen.count;
+                erased(
+                    member
+                        .target
+                        .record_uptime_before_writes(job, made, objects),
+                )
+                .await?;
 
                 ends.push((member.number, (source, sink)));
             }
@@ -312,6 +329,11 @@ impl Verb for Copy<'_> {
         sync::sync_referenced_standbys(&self.receiver.members).await?;
         let mut all = Vec::new();
         for (member, facts) in open {
+            let made = facts.result_of_create_stage()?;
+            member
+                .target
+                .record_start_of_references(made, member.seen.count)
+                .await?;
             all.push(member.open_references_pass(facts)?);
         }
         build_source_and_sink(all).await
@@ -423,7 +445,11 @@ impl Supplier for CollectionCopy<'_> {
             if facts.cut_over_result().is_some() {
                 self.renew_lasting_block().await?;
             }
-            facts.changes = Some(self.count_remaining_differences(job, facts).await?);
+            facts.changes = Some(erased(self.count_remaining_differences(job, facts)).await?);
+            if erased(self.check_for_restart(job, facts)).await? {
+                // The source may have changed during that long comparison.
+                facts.changes = Some(erased(self.count_remaining_differences(job, facts)).await?);
+            }
             // Check the indexes again, because the comparison may have copied objects that a stale replica had not
             // listed.
             self.make_searchable(job, facts).await

@@ -30,7 +30,7 @@
 //! | record | evidence | decides |
 //! |---|---|---|
 //! | the journal's intents | ids | which batch is in doubt; so any other object that `writing/first_pass.rs` finds is foreign |
-//! | `planned` in `conflicts/decision.rs` | ids, stored times before the write | what an interrupted merge may have written; which repeated ids of a file are the job's |
+//! | `planned` in `conflicts/decision.rs` | ids, stored times before the write | what an interrupted merge may have written; which repeated ids of a file are the job's; which overwrites a power cut has undone |
 //! | `kept`, also there | ids, stored times in the source | what a copy's last comparison excuses |
 //! | `seen`; `compared`, also there | ids; stored times | what others have deleted; changed since `--replace` compared |
 //! | `OwnWritesFile` | ids, our clock + 100 ms | whether a tenant stays active, and which objects await references |
@@ -39,7 +39,7 @@
 //! | `OriginalUpdateTimes` | contents | an object's true age, for `newer` |
 //! | `SentObjects` | contents | whether others wrote during a first sync |
 //! | `StandbyRecord` | stored times, contents | whether others wrote to a standby |
-//! | `SERVER_START_TIME`, `ended`, `written_until`, `CutOver`, `RUNNING_AT` | the `Date` header | what came before or after the job |
+//! | `SERVER_START_TIME`, `ended`, `written_until`, `CutOver`, `RUNNING_AT`, `REFERENCES_BEGAN` | the `Date` header | what came before or after the job |
 //!
 //! A copy takes `SERVER_START_TIME` from its source, but also compares it with the stored times of its target. That
 //! assumes that the two clocks agree.
@@ -48,6 +48,7 @@ mod aliases;
 mod conflicts;
 mod found_active;
 mod group;
+mod id_lists;
 mod indexes;
 mod keys_file;
 mod last_check;

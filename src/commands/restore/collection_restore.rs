@@ -7,7 +7,9 @@ use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, ArchiveSource, Selection, Trailer};
 use crate::commands::backup::safety_archive::SafetyCheck;
-use crate::commands::compare::diff::{self, Change, Comparison, Difference, RestoredPart};
+use crate::commands::compare::diff::{
+    self, Change, Comparison, Difference, RestoredPart, UndoneWrites,
+};
 use crate::commands::compare::verify::stage::{self, Verification};
 use crate::commands::listing::reconcile;
 use crate::commands::listing::versions::Versions;
@@ -35,6 +37,8 @@ use crate::weaviate::{Requirements, with_names};
 
 /// The name under which the comparison of `--verify` records its progress.
 const VERIFY_STAGE: &str = "verify";
+/// The name under which the search for the writes that a power cut has undone records its progress.
+const UNDONE_STAGE: &str = "undone";
 const NOT_COMPARED: &str = "the collection was not compared with the archive";
 
 /// One collection of a running restore job, with its archive and its target.
@@ -212,7 +216,7 @@ impl CollectionRestore<'_> {
     /// Fails if an existing object differs from its archived version. `--on-conflict fail` runs this check before
     /// anything is written.
     pub async fn refuse_conflicts(&self, facts: &MemberFacts) -> Result<()> {
-        let comparison = self.compare_with_archive(facts, "check conflicts", None);
+        let comparison = self.compare_with_archive(facts, "check conflicts", None, None);
         let found = self.session.stop.cuts_short(comparison).await?;
         let differs = |difference: &Difference| match difference {
             Difference::Object {
@@ -290,7 +294,7 @@ impl CollectionRestore<'_> {
         let comparison = async {
             match self.target.take_search_stage_comparison().await? {
                 Some(early) => Ok(early),
-                None => Box::pin(self.compare_with_archive(facts, VERIFY_STAGE, None)).await,
+                None => Box::pin(self.compare_with_archive(facts, VERIFY_STAGE, None, None)).await,
             }
         };
         let made = stage::run_verification(self.session, &self.target.folder, comparison).await;
@@ -304,9 +308,38 @@ impl CollectionRestore<'_> {
         facts: &MemberFacts,
         visitor: WindowVisitor,
     ) -> Result<Comparison> {
-        let comparison = self.compare_with_archive(facts, VERIFY_STAGE, Some(visitor));
+        let comparison = self.compare_with_archive(facts, VERIFY_STAGE, Some(visitor), None);
         let compared = self.session.stop.cuts_short(comparison).await;
         compared.map_err(|error| error.within(NOT_COMPARED))
+    }
+
+    /// Looks whether the server has restarted, and records what that has done to the restored objects.
+    pub async fn check_for_restart(&self, job: &job::Job, facts: &MemberFacts) -> Result<()> {
+        let target = &self.target;
+        let until = OVERWRITE_UNTIL
+            .of_member(self.number)
+            .of(&*target.folder.cached_state()?)?;
+        let Some(search) = target.check_for_restart(job, until).await? else {
+            return Ok(());
+        };
+
+        loop {
+            let undone = Some(&search.writes);
+            let comparison = erased(self.compare_with_archive(facts, UNDONE_STAGE, None, undone));
+            let compared = self.session.stop.cuts_short(comparison).await;
+            let compared = compared.map_err(|error| error.within(NOT_COMPARED))?;
+            if !UndoneWrites::lacks_earlier_findings(&compared) {
+                break;
+            }
+            target.forget_all_stage_progress()?;
+        }
+
+        let made = facts.result_of_create_stage()?;
+        let command = |tenant: &Tenant| self.merge_command_for_hint(tenant);
+        target
+            .record_undone_objects(search.writes.take_findings(), made, &command)
+            .await?;
+        target.finish_search_for_undone_writes(search)
     }
 
     /// Compares the target with the archive, from where an earlier attempt of the named stage has stopped.
@@ -315,6 +348,7 @@ impl CollectionRestore<'_> {
         facts: &MemberFacts,
         stage: &str,
         visitor: Option<WindowVisitor>,
+        undone: Option<&UndoneWrites>,
     ) -> Result<Comparison> {
         let taken = facts.selected_archive_part()?;
         let progress = self
@@ -364,9 +398,14 @@ impl CollectionRestore<'_> {
             ended: None,
             protected: self.protected_parts(facts)?,
         };
-        let compared =
-            diff::verify_restore_activating_tenants(self.session, part, to_activate, progress)
-                .await;
+        let compared = diff::verify_restore_activating_tenants(
+            self.session,
+            part,
+            to_activate,
+            progress,
+            undone,
+        )
+        .await;
         kept.check_lookups()?;
         compared.map_err(diff::as_target_error)
     }

@@ -35,7 +35,7 @@ use crate::job::{self, Job, Pass, Summary, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::printed::{Flag, PrintedCommand};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::{TenantState, TenantStatus};
 
 /// A restore job as the engine runs it, with all collections that it restores.
@@ -297,7 +297,13 @@ impl Verb for Restore<'_> {
         if pass == Pass::References {
             let mut all = Vec::new();
             for (member, facts) in open {
-                expected += facts.selected_archive_part()?.expected;
+                let objects = facts.selected_archive_part()?.expected;
+                let made = facts.result_of_create_stage()?;
+                member
+                    .target
+                    .record_start_of_references(made, objects)
+                    .await?;
+                expected += objects;
                 all.push(member.build_second_pass_inputs(job, facts)?);
             }
             return Ok(build_source_and_sink(all).await?.expecting(Some(expected)));
@@ -318,6 +324,15 @@ impl Verb for Restore<'_> {
             }
             sources.push((member.number, source));
             sinks.push((member.number, member.open_first_pass_sink(job, facts)?));
+            if member.has_objects() {
+                let made = facts.result_of_create_stage()?;
+                erased(
+                    member
+                        .target
+                        .record_uptime_before_writes(job, made, objects),
+                )
+                .await?;
+            }
             expected += objects;
         }
 
@@ -464,7 +479,8 @@ impl Supplier for CollectionRestore<'_> {
     ) -> OperationFuture<'s, ()> {
         Box::pin(async move {
             self.record_object_counts(facts).await?;
-            Box::pin(self.find_and_record_missing_objects(job, facts)).await
+            Box::pin(self.find_and_record_missing_objects(job, facts)).await?;
+            erased(self.check_for_restart(job, facts)).await
         })
     }
 
@@ -504,7 +520,12 @@ impl Supplier for CollectionRestore<'_> {
                             .set(state, &self.archive.object_count());
                     })?;
                 }
-                Stage::MakeSearchable => Box::pin(self.make_searchable(job, facts)).await?,
+                Stage::MakeSearchable => {
+                    if !target.has_run_search_stage() {
+                        erased(self.check_for_restart(job, facts)).await?;
+                    }
+                    Box::pin(self.make_searchable(job, facts)).await?
+                }
                 Stage::Count => {
                     facts.dangling =
                         Box::pin(count_dangling_rejects(self, job, facts, group)).await?;

@@ -100,6 +100,26 @@ impl TrainableQuantizer {
 }
 
 impl VectorIndex {
+    /// The maximum number of ids in the filter of one search.
+    pub const IDS_PER_SEARCH: usize = 1_000;
+
+    /// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
+    pub fn one_search_checks_page(&self) -> bool {
+        self.looks_up_below
+            .is_some_and(|cutoff| cutoff > VectorIndex::IDS_PER_SEARCH as u64)
+    }
+
+    /// Why the graph of this index gets no check for islands at any size; `None` if it gets one, or if the index is no
+    /// graph. `expires` is true if the collection has a time to live.
+    pub fn why_graph_is_unchecked(&self, expires: bool) -> Option<&'static str> {
+        let has_low_cutoff = !self.one_search_checks_page();
+        let why = self
+            .why_inexact
+            .or(expires.then_some("its objects expire"))
+            .or(has_low_cutoff.then_some("its `flatSearchCutoff` is 1,000 or less"));
+        if self.is_graph { why } else { None }
+    }
+
     fn of(name: String, vector: &Value) -> Self {
         let kind = vector["vectorIndexType"].as_str().unwrap_or("hnsw");
         let settings = &vector["vectorIndexConfig"];
@@ -156,6 +176,8 @@ pub(crate) struct CollectionIndexSettings {
     pub geo: Vec<String>,
     /// The number of shards that hold one tenant.
     pub shards: u32,
+    /// True if objects expire.
+    pub(super) has_ttl: bool,
     /// The vectors that a module computes if an object lacks them, with the module.
     pub(super) modules: Vec<(String, String)>,
 }
@@ -188,6 +210,7 @@ impl CollectionIndexSettings {
                 .map(index)
                 .collect(),
             geo: geo.into_iter().map(|property| property.name).collect(),
+            has_ttl: definition.has_ttl()?,
             modules: definition.vectorizers()?,
         })
     }

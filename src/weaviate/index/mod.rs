@@ -5,6 +5,7 @@
 //! and no search finds it (1.27 to 1.40). Only a change of a vector or of a coordinate, or a deletion, makes the server
 //! index the whole object again. A *nudge* is the smallest such change: the lowest bit of one number.
 
+pub(in crate::weaviate) mod batch_flushes;
 pub(in crate::weaviate) mod doubts;
 pub(in crate::weaviate) mod kinds;
 pub(in crate::weaviate) mod outages;

@@ -48,6 +48,34 @@ pub(crate) struct Uptime {
 }
 
 impl Uptime {
+    /// True if some node has certainly restarted between these two states. A cluster also holds elections while every
+    /// node stays up, but a single node does not.
+    pub fn proves_restart(then: Option<&Uptime>, now: Option<&Uptime>) -> bool {
+        let Some((then, now)) = then.zip(now) else {
+            return false;
+        };
+        let has_new_start =
+            |(node, start): (&String, &u64)| now.starts.get(node).is_some_and(|it| it != start);
+        let is_single = then.starts.len() == 1 && now.starts.len() == 1;
+        let terms = then.term.zip(now.term);
+        then.starts.iter().any(has_new_start)
+            || is_single && terms.is_some_and(|(one, two)| one != two)
+    }
+
+    /// True if certainly no node has restarted between these two states.
+    pub fn rules_out_restart(then: Option<&Uptime>, now: Option<&Uptime>) -> bool {
+        let Some((before, after)) = then.zip(now) else {
+            return false;
+        };
+        let entries = before.entries.unwrap_or(0);
+        let may_be_hidden = before.entries != after.entries
+            && before
+                .starts
+                .values()
+                .any(|start| may_hide_restart(*start, entries));
+        !may_be_hidden && !Uptime::proves_restart(then, now)
+    }
+
     /// Drops the length of the Raft log from this state, if the next restart of any node shows in that node's reported
     /// start anyway. The log also grows with each change of the schema, such as the activation of tenants.
     pub fn without_redundant_log_length(self) -> Self {
@@ -128,6 +156,36 @@ mod tests {
         assert_eq!(uptime(4, 100), uptime(4, 120));
         assert_ne!(uptime(4, 5), uptime(4, 6));
         assert_ne!(uptime(4, 100), uptime(100, 101));
+    }
+
+    #[test]
+    fn an_election_proves_a_restart_only_on_a_single_node() {
+        let uptime = |starts: &[u64], term: u64, entries: u64| Uptime {
+            starts: starts
+                .iter()
+                .enumerate()
+                .map(|(node, start)| (node.to_string(), *start))
+                .collect(),
+            term: Some(term),
+            entries: (starts.len() > 1).then_some(entries),
+        };
+        for (case, starts, later_starts, entries, is_proven, is_ruled_out) in [
+            ("one node", vec![4], vec![4], 5, true, false),
+            ("a cluster", vec![0, 0], vec![0, 0], 5, false, true),
+            ("an old start", vec![0, 4], vec![0, 4], 99, false, true),
+            ("a recent start", vec![0, 4], vec![0, 4], 5, false, false),
+            ("a new start", vec![0, 0], vec![0, 4], 5, true, false),
+        ] {
+            let before = uptime(&starts, 2, entries);
+            let after = uptime(&later_starts, 3, entries + 1);
+            let then = Some(&before);
+            let now = Some(&after);
+            assert_eq!(Uptime::proves_restart(then, now), is_proven, "{case}");
+            assert_eq!(Uptime::rules_out_restart(then, now), is_ruled_out, "{case}");
+            assert!(Uptime::rules_out_restart(then, then), "{case}");
+            assert!(!Uptime::proves_restart(then, None), "{case}");
+            assert!(!Uptime::rules_out_restart(None, now), "{case}");
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::checks::replicas::is_replica_down;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
+use crate::weaviate::index::batch_flushes::BatchFlushes;
 use crate::weaviate::index::doubts::Doubts;
 use crate::weaviate::index::kinds::{CollectionIndexSettings, Index};
 use crate::weaviate::index::outages::NodeObservation;
@@ -52,6 +53,7 @@ pub(crate) struct Reindexer {
     save: SaveReindexState,
     has_stored: AtomicBool,
     has_length_mismatch: AtomicBool,
+    pub batch_flushes: BatchFlushes,
 }
 
 impl Reindexer {
@@ -72,6 +74,7 @@ impl Reindexer {
             save,
             has_stored: AtomicBool::new(false),
             has_length_mismatch: AtomicBool::new(false),
+            batch_flushes: BatchFlushes::default(),
         })
     }
 
@@ -83,6 +86,11 @@ impl Reindexer {
 
     pub(in crate::weaviate) fn indexes(&self) -> Arc<CollectionIndexSettings> {
         self.indexes.lock().clone()
+    }
+
+    /// True if a batch counts as done only after a flush, because no search can find the islands of some graph.
+    pub fn flushes_each_batch(&self) -> bool {
+        self.batch_flushes.are_needed_for(&self.indexes())
     }
 
     /// True if a module computes the vectors that an object lacks.

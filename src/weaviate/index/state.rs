@@ -23,6 +23,8 @@ use crate::weaviate::replicas::options::ConsistencyLevel;
 /// How many ids a request needs for each shard, so that every shard gets at least one of them. A shard is then missed
 /// once in a million times.
 const IDS_TO_REACH_EACH_SHARD: u32 = 14;
+/// How often the server is asked for an uptime that a job can do without. There is no pause between the requests.
+const MAX_UPTIME_REQUESTS: usize = 3;
 
 /// The state of the indexes in one replica of a shard.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -72,6 +74,19 @@ impl Client {
             },
             term,
         }))
+    }
+
+    /// Like [`Client::cluster_restart_state`], but `None` also if the request keeps failing, as it may behind a gateway
+    /// that passes on only some paths.
+    pub(crate) async fn uptime_if_shown(&self) -> Option<Uptime> {
+        for _ in 0..MAX_UPTIME_REQUESTS {
+            match self.cluster_restart_state().await {
+                Ok(uptime) => return uptime,
+                Err(error) if error.is_time_out() => break,
+                Err(_) => {}
+            }
+        }
+        None
     }
 
     /// Every replica of every active shard; `None` if the server does not show them to this API key.

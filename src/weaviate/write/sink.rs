@@ -9,6 +9,7 @@
 
 mod batch;
 mod first;
+mod flush;
 mod grpc_probe;
 mod repeat;
 mod replicas;
@@ -587,7 +588,7 @@ impl Sink for CollectionSink {
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
         let mut alone = self.first.wait().await?;
-        Box::pin(self.mark_for_resend_after_outage(batch)).await?;
+        Box::pin(self.mark_for_resend_after_crash(batch)).await?;
         if self.identity.knows_any(&mut batch.request.keys()) {
             self.identity.distrust();
         }
@@ -615,7 +616,7 @@ impl Sink for CollectionSink {
             self.identity.wrote(batch.accepted_keys()).await?;
         }
         Box::pin(self.reindex_possibly_unindexed(batch)).await?;
-        let flushed = Box::pin(self.flush_replica_indexes(batch)).await;
+        let flushed = Box::pin(self.flush_before_batch_ends(batch)).await;
         flushed.inspect_err(|_| self.identity.distrust())?;
         if batch.request.protocol() == Protocol::Rest && batch.request.len() > 0 {
             let bytes = batch.request.bytes_of(0..batch.request.len());

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use super::after_backup::is_object_new_since;
 use super::after_restore::{IsKept, KEPT};
 use super::end::InspectedEnd;
-use super::judge::{ComputedVectors, Judge, Judgement};
+use super::judge::{ComputedVectors, Judge, Judgement, PartsJudge};
 use super::live::{NAMED, as_target_error};
+use super::undone::UndoneWrites;
 use super::{ComparisonOptions, compare_ends};
 use crate::archive::Selection;
 use crate::commands::compare::diff::report::{Change, Comparison};
@@ -63,6 +64,8 @@ pub(crate) struct CopiedPart<'a> {
     /// Like `presence`, for a target that applications may use.
     pub presence_in_target: Option<Arc<TenantStateTracker>>,
     pub progress: StageProgress,
+    /// If set, contents differ only if a power cut has undone their write.
+    pub undone: Option<&'a UndoneWrites>,
 }
 
 /// Compares every object of the target with the source, before the tenants of the target get their final states.
@@ -109,6 +112,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         // switched.
         cut_over: if has_no_rejects { part.cut_over } else { None },
         was_never_copied: part.was_never_copied,
+        undone: part.undone,
         is_filtered: !part.selection.filters.is_empty(),
     };
 
@@ -140,6 +144,7 @@ struct CopyJudge<'a> {
     began: i64,
     cut_over: Option<(i64, i64)>,
     is_filtered: bool,
+    undone: Option<&'a UndoneWrites>,
 }
 
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
@@ -157,6 +162,10 @@ pub(crate) fn has_seen_source_change(found: &Comparison) -> bool {
 impl Judge for CopyJudge<'_> {
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
+    }
+
+    fn judge_of_parts(&self) -> Option<&dyn PartsJudge> {
+        self.undone.map(|it| it as &dyn PartsJudge)
     }
 
     fn parts_target_may_keep(&self) -> Option<&ProtectedParts> {

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::end::InspectedEnd;
-use super::judge::{ComputedVectors, Judge, Judgement};
+use super::judge::{ComputedVectors, Judge, Judgement, PartsJudge};
 use super::live::NAMED;
 use super::report::{Change, Comparison};
 use super::surplus::{KeyWriter, SurveyFiles};
+use super::undone::UndoneWrites;
 use super::{ComparisonOptions, compare_ends};
 use crate::archive::{Archive, Selection};
 use crate::commands::listing::versions::Version;
@@ -57,16 +58,18 @@ pub(crate) async fn verify_restore(
     session: &Session,
     part: RestoredPart<'_>,
 ) -> Result<Comparison> {
-    verify_restore_activating_tenants(session, part, None, StageProgress::unrecorded()).await
+    verify_restore_activating_tenants(session, part, None, StageProgress::unrecorded(), None).await
 }
 
 /// Compares the restored objects with the archive like [`verify_restore`], but activates the tenants in `to_activate`
-/// in order to read them, and continues from the steps recorded in `progress`.
+/// in order to read them, and continues from the steps recorded in `progress`. With `undone`, contents differ only if a
+/// power cut has undone their write.
 pub(crate) async fn verify_restore_activating_tenants(
     session: &Session,
     mut part: RestoredPart<'_>,
     to_activate: Option<TenantsToActivate>,
     progress: StageProgress,
+    undone: Option<&UndoneWrites>,
 ) -> Result<Comparison> {
     let judge = RestoreJudge {
         rejected: std::mem::take(&mut part.rejected),
@@ -74,6 +77,7 @@ pub(crate) async fn verify_restore_activating_tenants(
         protected: part.protected.clone(),
         is_kept: part.is_kept,
         ended: part.ended,
+        undone,
         computed: ComputedVectors {
             names: part.definition.computed_vectors()?,
             is_target_first: false,
@@ -252,6 +256,7 @@ struct RestoreJudge<'a> {
     protected: Arc<ProtectedParts>,
     is_kept: IsKept<'a>,
     ended: Option<i64>,
+    undone: Option<&'a UndoneWrites>,
 }
 
 impl Judge for RestoreJudge<'_> {
@@ -261,6 +266,10 @@ impl Judge for RestoreJudge<'_> {
 
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         Some(&self.computed)
+    }
+
+    fn judge_of_parts(&self) -> Option<&dyn PartsJudge> {
+        self.undone.map(|it| it as &dyn PartsJudge)
     }
 
     fn parts_target_may_keep(&self) -> Option<&ProtectedParts> {
@@ -309,6 +318,7 @@ mod tests {
             protected: Arc::default(),
             is_kept: &|_, _, _| false,
             ended: None,
+            undone: None,
             computed: ComputedVectors::default(),
         };
         for (merged, change, id, expected) in [

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::late_writes::LackingObjects;
 use super::report::Change;
+use crate::error::Result;
 use crate::format::{Part, ProtectedParts};
 use crate::model::{Key, Times};
 
@@ -71,6 +72,27 @@ pub(super) trait Judge: Sync {
     fn parts_target_may_keep(&self) -> Option<&ProtectedParts> {
         None
     }
+
+    /// Returns the judge that has the last word on the objects whose contents this one finds different. It needs
+    /// [`Judge::vectors_target_may_compute`].
+    fn judge_of_parts(&self) -> Option<&dyn PartsJudge> {
+        None
+    }
+}
+
+/// Decides from its differing properties and vectors whether the difference in an object counts.
+pub(super) trait PartsJudge: Sync {
+    /// Judges an object that differs in these `parts`, and has these `times` in the target.
+    fn classify_parts(
+        &self,
+        key: &Key,
+        times: Times,
+        parts: &[Part],
+        computed: &ComputedVectors,
+    ) -> Result<Judgement>;
+
+    /// Tells the judge that a read of both ends starts, so that its judgements from an earlier read no longer count.
+    fn forget_judgements(&self);
 }
 
 /// The reason for a difference that consists of [`Judge::parts_target_may_keep`].

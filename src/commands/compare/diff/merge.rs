@@ -156,7 +156,7 @@ pub(super) struct Merge<'a> {
     /// The listed objects on the current pages whose differing properties and vectors are not yet known, each with its
     /// index in `shown`.
     pending: BTreeMap<Key, usize>,
-    /// Objects on the current pages that may differ only in computed vectors or in unstated parts, with their times.
+    /// Objects on the current pages whose differing properties and vectors decide whether they count, with their times.
     undecided: BTreeMap<Key, [Option<Times>; 2]>,
 }
 
@@ -260,11 +260,13 @@ impl<'a> Merge<'a> {
         };
         let computed = self.judge.vectors_target_may_compute();
         let may_be_explained = computed.is_some_and(|it| !it.names.is_empty())
-            || self.judge.parts_target_may_keep().is_some();
+            || self.judge.parts_target_may_keep().is_some()
+            || self.judge.judge_of_parts().is_some();
         if change == Change::Different && may_be_explained {
             self.undecided.insert(key, times);
         } else {
-            self.classify_and_count_difference(change, key, times);
+            let judgement = self.judge.classify_with_both_times(change, &key, times);
+            self.count_difference(judgement, change, key);
         }
     }
 
@@ -280,7 +282,7 @@ impl<'a> Merge<'a> {
         };
         let keys = undecided.keys().cloned().collect();
         let keeping = self.keys_equal_in_stated_parts(&keys, computed)?;
-        let parts = if computed.names.is_empty() {
+        let parts = if computed.names.is_empty() && self.judge.judge_of_parts().is_none() {
             BTreeMap::new()
         } else {
             self.differing_properties_and_vectors(&keys)?
@@ -290,15 +292,23 @@ impl<'a> Merge<'a> {
         };
 
         for (key, times) in undecided {
-            let why = if parts.get(&key).is_some_and(are_computed) {
-                ComputedVectors::WHY
+            let mut judgement = if parts.get(&key).is_some_and(are_computed) {
+                Judgement::Explained(ComputedVectors::WHY)
             } else if keeping.contains(&key) {
-                KEEPS_UNSTATED_PARTS
+                Judgement::Explained(KEEPS_UNSTATED_PARTS)
             } else {
-                self.classify_and_count_difference(Change::Different, key, times);
-                continue;
+                self.judge
+                    .classify_with_both_times(Change::Different, &key, times)
             };
-            *self.counts.explained.entry(why).or_default() += 1;
+            if matches!(judgement, Judgement::Differs)
+                && let Some(judge) = self.judge.judge_of_parts()
+            {
+                let [one, two] = times.map(Option::unwrap_or_default);
+                let in_target = if computed.is_target_first { one } else { two };
+                let parts = parts.get(&key).map_or(&[][..], Vec::as_slice);
+                judgement = judge.classify_parts(&key, in_target, parts, computed)?;
+            }
+            self.count_difference(judgement, Change::Different, key);
         }
         Ok(())
     }
@@ -357,13 +367,8 @@ impl<'a> Merge<'a> {
         Ok(compared.collect())
     }
 
-    fn classify_and_count_difference(
-        &mut self,
-        change: Change,
-        key: Key,
-        times: [Option<Times>; 2],
-    ) {
-        match self.judge.classify_with_both_times(change, &key, times) {
+    fn count_difference(&mut self, judgement: Judgement, change: Change, key: Key) {
+        match judgement {
             Judgement::Ignored => {}
             Judgement::Explained(why) => *self.counts.explained.entry(why).or_default() += 1,
             Judgement::Differs => {

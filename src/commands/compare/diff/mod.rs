@@ -24,6 +24,7 @@ mod sort;
 mod sorted_tenants;
 mod steps;
 mod surplus;
+mod undone;
 
 use std::collections::BTreeSet;
 
@@ -53,6 +54,7 @@ pub use live::verify_live;
 pub(crate) use live::{as_target_error, verify_live_with_replicas};
 pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
 pub(crate) use surplus::SurveyFiles;
+pub(crate) use undone::{OwnWrites, UndoneObjects, UndoneWrites};
 
 use end::{InspectedEnd, Scope};
 use judge::{Judge, Judgement};

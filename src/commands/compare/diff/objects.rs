@@ -136,6 +136,9 @@ impl Ends {
         found: &mut Comparison,
     ) -> Result<(), Stop> {
         round.judge.reset_for_new_read();
+        if let Some(judge) = round.judge.judge_of_parts() {
+            judge.forget_judgements();
+        }
         let ends = [&self.one, &self.two];
         let ranges = if round.is_unsorted {
             vec![Bounds::ALL_KEYS]

@@ -32,23 +32,6 @@ const OBJECTS_PER_PROGRESS_STEP: usize = 200;
 /// looking for, and then reads the remaining ones by id.
 const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
-/// True if a single search that is filtered to the ids of a page shows which of those objects the index has.
-fn one_search_checks_page(index: &VectorIndex) -> bool {
-    index
-        .looks_up_below
-        .is_some_and(|cutoff| cutoff > IDS_PER_SEARCH as u64)
-}
-
-/// Why the graph of this index gets no check for islands at any size; `None` if it gets one, or if the index is no graph.
-/// `expires` is true if the collection has a time to live.
-fn why_graph_is_unchecked(index: &VectorIndex, expires: bool) -> Option<&'static str> {
-    let why = index
-        .why_inexact
-        .or(expires.then_some("its objects expire"))
-        .or((!one_search_checks_page(index)).then_some("its `flatSearchCutoff` is 1,000 or less"));
-    if index.is_graph { why } else { None }
-}
-
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
 fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
@@ -118,7 +101,11 @@ impl IndexCheck<'_> {
         self.wait_after_recent_writes().await?;
         let searches_each_object = are_suspects
             || !self.indexes.geo.is_empty()
-            || !self.indexes.vectors.iter().all(one_search_checks_page);
+            || !self
+                .indexes
+                .vectors
+                .iter()
+                .all(VectorIndex::one_search_checks_page);
         // The searches for single objects already run several at a time in each tenant.
         let most = if searches_each_object {
             CONCURRENT_REQUESTS
@@ -162,7 +149,7 @@ impl IndexCheck<'_> {
                     .filter(|it| !it.values.contains_key(&index))
                     .count();
                 if lacking < objects.len()
-                    && let Some(why) = why_graph_is_unchecked(vector, expires)
+                    && let Some(why) = vector.why_graph_is_unchecked(expires)
                 {
                     self.note_unchecked_graph(&index, why);
                 }
@@ -250,7 +237,7 @@ impl IndexCheck<'_> {
             let index = Index::Vector(vector.name.clone());
             let values = objects_with_searchable_values(objects, &index);
             let keys = match values.first() {
-                Some((first, probe)) if one_search_checks_page(vector) => {
+                Some((first, probe)) if vector.one_search_checks_page() => {
                     let place = (first.key.tenant.clone(), index.clone());
                     self.probes.lock().insert(place, (*probe).clone());
                     let keys: Vec<Key> = values

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use crate::commands::live::indexes::{GraphDoubt, IndexCheck};
+use crate::commands::live::indexes::{GraphDoubt, IndexCheck, MAX_RESULTS};
 use crate::count::grouped;
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
@@ -19,6 +19,11 @@ pub(super) struct Reached {
     /// The ids for each small graph and server address. A graph is small if one search returns all that it leads to.
     small: Vec<(Index, HashSet<ObjectId>)>,
     has_large: bool,
+}
+
+/// The size from which a graph is large, if a search may ask for `limit` results.
+fn large_size_at_limit(limit: usize) -> usize {
+    limit / 10 * 9
 }
 
 impl IndexCheck<'_> {
@@ -35,7 +40,7 @@ impl IndexCheck<'_> {
 
     /// Notes that the graph of `index` gets no check for islands, unless there is no reason to expect any.
     pub(super) fn note_unchecked_graph(&self, index: &Index, why: &str) {
-        if self.graph_doubt != GraphDoubt::None {
+        if self.graph_doubt != GraphDoubt::None && !self.are_batches_flushed {
             let mut unchecked = self.unchecked_graphs.lock();
             let indexes = unchecked.entry(why.to_owned()).or_default();
             indexes.insert(index.clone());
@@ -88,7 +93,12 @@ impl IndexCheck<'_> {
     /// that reaches the limit may be a little shorter than that, because it lacks the objects that applications have
     /// changed during the search.
     pub(super) fn large_graph_size(&self) -> usize {
-        self.max_search_results() / 10 * 9
+        large_size_at_limit(self.max_search_results())
+    }
+
+    /// True if one search cannot list a graph of this many objects on a server with the default limit.
+    pub fn is_large_by_default(objects: u64) -> bool {
+        objects >= large_size_at_limit(MAX_RESULTS) as u64
     }
 
     /// The keys of a page that need a search for their own vectors: those that a small graph did not lead to when the

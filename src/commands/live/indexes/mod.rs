@@ -49,7 +49,7 @@ pub(crate) use training::{CompressionTrainer, FillProgress};
 pub(crate) use training_sink::{SourceTraining, TrainingDuringWrites, TrainingSink};
 
 /// The maximum number of ids in the filter of one search.
-const IDS_PER_SEARCH: usize = 1_000;
+const IDS_PER_SEARCH: usize = crate::weaviate::VectorIndex::IDS_PER_SEARCH;
 /// The server's default limit for the results of a search.
 const MAX_RESULTS: usize = 10_000;
 /// The number of keys that the index check takes from its input and sorts together, before it divides them into pages.
@@ -224,6 +224,8 @@ pub(crate) struct IndexCheck<'a> {
     /// The tenants with a small graph that leads to different objects from different vectors.
     split: Mutex<BTreeSet<Tenant>>,
     pub graph_doubt: GraphDoubt,
+    /// True if a job has flushed the indexes after each batch, so that a graph needs no check for islands.
+    pub are_batches_flushed: bool,
     /// Counts the objects that the check has indexed again, if a job reports them.
     pub rewritten: Option<Arc<RewrittenObjects>>,
     /// For each vector index, the number of checked objects that have no such vector.
@@ -265,6 +267,7 @@ impl<'a> IndexCheck<'a> {
             reached: Mutex::default(),
             split: Mutex::default(),
             graph_doubt: GraphDoubt::Unknown,
+            are_batches_flushed: false,
             rewritten: None,
             without_vector: Mutex::default(),
             probes: Mutex::default(),

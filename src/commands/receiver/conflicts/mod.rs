@@ -234,7 +234,7 @@ pub(in crate::commands) fn conflict_outcome_label(policy: ConflictPolicy) -> &'s
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::commands) struct MergeOutcomeCounts {
     pub equal: u64,
-    overwritten: u64,
+    pub overwritten: u64,
     /// The number of existing objects that differ from the source and were not changed.
     pub kept: u64,
     added: u64,

@@ -145,8 +145,9 @@ impl Target<'_> {
         Ok(all.map(str::to_owned).collect())
     }
 
-    /// Returns the target's verdict as far as the search check decides it: different if stored objects cannot be found,
-    /// and incomplete if searches fail. Adds a sentence for each finding to `notes`.
+    /// Returns the target's verdict as far as the search check and restarts of the server decide it: different if stored
+    /// objects cannot be found or writes were undone, and incomplete if searches fail or may miss objects. Adds a
+    /// sentence for each finding to `notes`.
     pub fn search_verdict_with_notes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let found = self.read_search_check_result()?;
         let mut verdict = Verdict::Complete;
@@ -221,6 +222,6 @@ impl Target<'_> {
                 .chain(gaps.refusals)
                 .chain(gaps.notes),
         );
-        Ok(verdict)
+        Ok(verdict.max(self.verdict_on_restarts(notes)?))
     }
 }

@@ -159,6 +159,7 @@ impl Target<'_> {
         let definition = policy.run("check the collection", look).await?;
         self.indexing.reindexer.update_indexes_from(&definition)?;
         let mut check = IndexCheck::new(self.session, self.client.clone(), definition)?;
+        check.are_batches_flushed = self.are_all_batches_flushed()?;
         check.no_queue = self.indexing.no_queue.clone();
         check.rewritten = Some(self.rewritten_objects().clone());
         if recent.is_some() {

@@ -8,18 +8,14 @@
 //!
 //! An object is *unlinked* if it equals that of the source, except that it lacks references.
 
-use crate::commands::listing::key_merge::KeyStream;
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
-use crate::model::{CollectionName, Key, Tenant};
-use crate::printed::{Flag, PrintedCommand};
-
-/// The maximum number of commands, one for each tenant, that the warning about missing references shows.
-const MAX_COMMANDS_IN_WARNING: usize = 3;
+use crate::model::{CollectionName, Tenant};
+use crate::printed::PrintedCommand;
 
 /// Warns that `count` objects of a collection that indexes null states or times have got a list with a missing target.
 /// Such a list can only be appended, and indexing the object again does not correct every answer. With `is_resumed`, an
@@ -79,45 +75,10 @@ impl Target<'_> {
         let Some(file) = self.open_unlinked_objects_file()? else {
             return Ok(());
         };
-        let others = self
-            .rules
-            .preserved_target_only_properties(&self.definition, &made.definition)?;
-        let differs = self.rules.force_schema || !others.is_empty();
-
-        let mut keys = file.reader_for_range(None, None);
-        let mut ids = String::new();
-        let mut count = 0;
-        let mut commands = Vec::new();
-        let mut next = keys.next().await?;
-        while let Some((Key { tenant, id }, _)) = next {
-            ids += &format!("{id}\n");
-            count += 1;
-            next = keys.next().await?;
-            if next.as_ref().is_none_or(|(key, _)| key.tenant != tenant) {
-                let name = format!(
-                    "unlinked-{}-{}.ids",
-                    self.member,
-                    tenant.name().unwrap_or("all")
-                );
-                self.folder
-                    .save_file(&name, std::mem::take(&mut ids).as_bytes())?;
-                let list = format!("@{}", self.folder.path().join(name).display());
-                let merge = command(&tenant)
-                    .with([Flag::on_conflict("overwrite")])
-                    .with(differs.then_some(Flag::ForceSchema))
-                    .with([Flag::Ids(list)]);
-                commands.push(format!("`{merge}`"));
-            }
-        }
-
-        if commands.len() > MAX_COMMANDS_IN_WARNING {
-            commands.truncate(MAX_COMMANDS_IN_WARNING);
-            commands.push("the same with the list of each other tenant".to_owned());
-        }
+        let (count, commands) = self.save_id_lists("unlinked", &file, made, command).await?;
         if count > 0 {
             let name = &self.name;
             let objects = counted(count, "object");
-            let commands = commands.join(" and ");
             let warning = format!(
                 "kept in `{name}`: {objects} without some references. An interrupted job may have \
                  left them so, or an application may have rewritten them; unless that was \

@@ -9,6 +9,7 @@ use crate::job::{Conflicts, LaneId, Receipt, TenantTally, Written};
 use crate::model::Key;
 use crate::pipe::{Applied, Mask, Reject, Suspicion, TimeOuts, Walk};
 use crate::sync::Mutex;
+use crate::weaviate::index::outages::Uptime;
 use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::request::EncodedBatchRequest;
@@ -47,7 +48,11 @@ pub struct Batch {
     pub(crate) mended: Vec<Key>,
     /// The number of outages of replicas before the batch was sent.
     pub(super) outages: Option<u64>,
-    /// The number of the batch's tenants whose replicas are flushed.
+    /// The server's uptime before the batch was sent, once it was asked for. Only for a collection without replicas.
+    pub(super) uptime: Option<Option<Uptime>>,
+    /// How often the batch was sent again because of that uptime.
+    pub(super) resends: u8,
+    /// The number of the batch's tenants whose indexes are flushed.
     pub(super) flushed: usize,
     pub(super) lookout: Option<Arc<dyn ConcurrentWriteLookout>>,
 }
@@ -72,6 +77,8 @@ impl Batch {
             displacements: MAX_FAILED_REINDEX_ATTEMPTS,
             mended: Vec::new(),
             outages: None,
+            uptime: None,
+            resends: 0,
             flushed: 0,
             lookout: None,
         }

@@ -52,7 +52,9 @@ impl CollectionSink {
         let Some(reindexer) = self.reindexer_if_replicated(batch) else {
             return Ok(());
         };
-        self.flush(reindexer, batch).await?;
+        if !self.flush(reindexer, batch).await? {
+            self.record_refused_flush(batch)?;
+        }
         if Some(
             reindexer
                 .check_for_outages(&batch.request.key(0).tenant)
@@ -67,7 +69,8 @@ impl CollectionSink {
         )))
     }
 
-    async fn flush(&self, reindexer: &Reindexer, batch: &mut Batch) -> Result<()> {
+    /// Flushes the indexes of each tenant in the batch. False if the server refuses that.
+    pub(super) async fn flush(&self, reindexer: &Reindexer, batch: &mut Batch) -> Result<bool> {
         let indexes = reindexer.indexes();
         let mut keys = batch.accepted_keys();
         keys.sort();
@@ -85,11 +88,11 @@ impl CollectionSink {
             let flushed = try_join_all(flushes).await?;
             if flushed.contains(&false) {
                 // The last stage of the job makes up for it.
-                break;
+                return Ok(false);
             }
             batch.flushed += flushed.len();
             at_once = PARALLEL_TENANT_FLUSHES.min(at_once * 2);
         }
-        Ok(())
+        Ok(true)
     }
 }
