@@ -39,7 +39,7 @@ fn disturb(world: &World, ids: &[Uuid], hidden: std::ops::Range<usize>, has_hole
 }
 
 /// Requires that a search for the vector of each object finds it, and gets as many results as it asks for.
-fn assert_has_no_island(world: &World, name: &str, ids: &[Uuid]) {
+pub(super) fn assert_has_no_island(world: &World, name: &str, ids: &[Uuid]) {
     for id in ids {
         let object = world.store().object(name, "", *id).unwrap();
         let near = format!("nearVector:{{vector:{}}}", json!(object.vector.as_deref()));
@@ -150,11 +150,11 @@ fn a_check_says_why_a_graph_gets_no_check_for_islands() {
 #[test]
 #[ignore = "thorough"]
 fn a_job_names_an_unchecked_graph_only_after_an_outage() {
-    for (settings, why, is_sampled) in [
+    for (settings, why, is_flushed_or_sampled) in [
         (
             json!({"vectorIndexConfig": {"distance": "dot"}}),
             "`dot`",
-            false,
+            true,
         ),
         (
             json!({"shardingConfig": {"desiredCount": 2}}),
@@ -186,7 +186,7 @@ fn a_job_names_an_unchecked_graph_only_after_an_outage() {
         );
         world.sandbox.faults().add(outage);
         let ended = world.run(&restore).succeeds();
-        assert_eq!(ended.has(UNCHECKED), !is_sampled, "{ended:#?}");
+        assert_eq!(ended.has(UNCHECKED), !is_flushed_or_sampled, "{ended:#?}");
     }
 }
 

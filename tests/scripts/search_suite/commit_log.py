@@ -20,10 +20,20 @@ def last_half_linked(log):
     return found
 
 
-def tear(folder):
-    """Cuts the newest log of each HNSW index below the folder. The server must not be running."""
+def newest_logs(folder):
+    """The newest log of each HNSW index below the folder."""
     for index in folder.rglob("*.hnsw.commitlog.d"):
         if logs := [path for path in index.iterdir() if path.name.isdigit()]:
-            newest = max(logs, key=lambda path: int(path.name))
-            log = newest.read_bytes()
-            newest.write_bytes(log[: last_half_linked(log)])
+            yield max(logs, key=lambda path: int(path.name))
+
+
+def tear(folder, flushed=None):
+    """Cuts the newest logs, but not within the `flushed` bytes of each. Returns whether it has. The server must be down."""
+    is_torn = False
+    for path in newest_logs(folder):
+        log = path.read_bytes()
+        end = last_half_linked(log)
+        if end is not None and end >= (flushed or {}).get(path, 0):
+            path.write_bytes(log[:end])
+            is_torn = True
+    return is_torn
