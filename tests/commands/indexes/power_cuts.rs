@@ -126,7 +126,9 @@ impl Scene {
             _ => "Doc".to_owned(),
         };
         Scene {
-            words: format!("col {verb} {ends} Copy {flags} --batch-size 10 --workers 1 --resume"),
+            words: format!(
+                "col {verb} {ends} Copy {flags} --batch-size 10 --workers 1 --resume -v"
+            ),
             tenant: tenants[0],
             world,
         }
