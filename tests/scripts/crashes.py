@@ -23,9 +23,8 @@ import threading
 import uuid
 from pathlib import Path
 
-import weaviate
 from search_suite.commit_log import newest_logs, tear
-from search_suite.judge import findings, ids
+from search_suite.judge import findings
 from search_suite.kinds import ON, Kind, index
 from search_suite.servers import Servers
 
@@ -128,11 +127,13 @@ class Crash:
 def missed_objects(servers, kind, objects):
     """The ids that some search misses. The vectors have length 1, so each is its own nearest one, also by `dot`."""
     missed = set().union(*findings(servers, "Target", kind, objects).values())
-    with weaviate.connect_to_local("127.0.0.1", servers.port(1), servers.port(1) + 1, skip_init_checks=True) as client:
-        search = client.collections.use("Target").query.near_vector
-        return missed | {
-            one["id"] for one in objects if one["id"] not in ids(search(one["vector"], limit=10, return_properties=[]))
-        }
+    for start in range(0, len(objects), BATCH_SIZE):
+        some = {f"q{at}": one for at, one in enumerate(objects[start : start + BATCH_SIZE])}
+        search = "{}:Target(nearVector:{{vector:{}}},limit:10){{number}}".format
+        query = " ".join(search(name, one["vector"]) for name, one in some.items())
+        hits = servers.call("POST", "graphql", {"query": f"{{Get{{{query}}}}}"})["data"]["Get"]
+        missed |= {one["id"] for name, one in some.items() if {"number": one["properties"]["number"]} not in hits[name]}
+    return missed
 
 
 def islands(scene, graph):
@@ -149,6 +150,7 @@ def islands(scene, graph):
         assert code == 0 and crash.batches_left <= 0, f"the restore has ended with {code}: {text[-300:]}"
         missed.append(len(missed_objects(servers, kind, objects)))
         torn += crash.is_torn
+        print(f"        {graph}, kill {number + 1}: {missed[-1]} missed", flush=True)
         servers.call("DELETE", "schema/Target")
     facts = f"{len(missed)} kills, {torn} with a cut log; missed objects: {missed}"
     assert not any(missed), facts
