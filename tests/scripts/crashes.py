@@ -28,7 +28,7 @@ from search_suite.judge import findings
 from search_suite.kinds import ON, Kind, index
 from search_suite.servers import Servers
 
-OBJECTS, BATCH_SIZE = 900, 100
+OBJECTS, BATCH_SIZE, KILLS_PER_RESTORE = 900, 100, 5
 GRAPHS = {"dot": Kind({None: index("hnsw", distance="dot")}), "rq": Kind({None: index("hnsw", rq=ON)})}
 BATCH, APPEND, FLUSH = "POST /v1/batch/objects", "POST /v1/batch/references", "DELETE /v1/batch/objects"
 
@@ -97,31 +97,35 @@ class Scene:
         return f"restore {next((self.folder / 'out').glob('Source*'))} --name Target --batch-size {BATCH_SIZE}"
 
 
-class Crash:
-    """Kills the server after it has answered a batch, and starts it again."""
+class Crashes:
+    """Kills the server each time that it has answered a few more batches, and starts it again."""
 
-    def __init__(self, scene, batch):
-        self.scene, self.batches_left = scene, batch
-        self.lock, self.flushed, self.is_torn = threading.Lock(), {}, False
+    def __init__(self, scene, rng, most):
+        self.scene, self.rng, self.most = scene, rng, most
+        self.lock, self.flushed = threading.Lock(), {}
+        self.batches_left, self.kills, self.torn = rng.randint(1, 3), 0, 0
 
-    def note_flushed_logs(self):
-        self.flushed = {path: path.stat().st_size for path in newest_logs(self.scene.data / "target")}
+    def log_sizes(self):
+        return {path: path.stat().st_size for path in newest_logs(self.scene.data / "target")}
 
     def exchange(self, line, forward):
         with self.lock:
-            self.batches_left -= line.startswith(BATCH)
-            is_last = line.startswith(BATCH) and self.batches_left == 0
-            if is_last:
-                self.note_flushed_logs()
+            before, kills = self.log_sizes(), self.kills
         reply = forward()
         with self.lock:
             if line.startswith(FLUSH):
-                self.note_flushed_logs()
-            if is_last:
-                self.scene.servers.stop(1, kill=True)
-                self.is_torn = tear(self.scene.data / "target", self.flushed)
-                self.scene.servers.launch(1)
+                self.flushed = self.log_sizes()
+            elif line.startswith(BATCH) and reply[0] == 200 and kills == self.kills < self.most:
+                self.batches_left -= 1
+                if self.batches_left == 0:
+                    self.crash({path: max(size, self.flushed.get(path, 0)) for path, size in before.items()})
         return reply
+
+    def crash(self, flushed):
+        self.scene.servers.stop(1, kill=True)
+        self.torn += tear(self.scene.data / "target", flushed)
+        self.scene.servers.launch(1)
+        self.batches_left, self.kills, self.flushed = self.rng.randint(3, 4), self.kills + 1, {}
 
 
 def missed_objects(servers, kind, objects):
@@ -137,22 +141,22 @@ def missed_objects(servers, kind, objects):
 
 
 def islands(scene, graph):
-    """Each restore meets one crash. It must end with 0, and searches must find every object."""
+    """Each restore meets several crashes. It must end with 0, and searches must find every object."""
     servers, kind, rng = scene.servers, GRAPHS[graph], random.Random(1)
     objects = [kind.object(number) for number in range(OBJECTS)]
     servers.create("Source", kind)
     servers.write("Source", objects)
-    words, missed, torn = scene.restore_words(), [], 0
-    for number in range(scene.options.kills):
-        crash = Crash(scene, rng.randint(1, OBJECTS // BATCH_SIZE - 2))
-        with relay(servers.port(1), crash.exchange) as url:
-            code, text = scene.run(f"{words} --workers {(1, 3)[number % 2]}", url)
-        assert code == 0 and crash.batches_left <= 0, f"the restore has ended with {code}: {text[-300:]}"
+    words, missed, kills, torn = scene.restore_words(), [], 0, 0
+    while kills < scene.options.kills:
+        crashes = Crashes(scene, rng, min(KILLS_PER_RESTORE, scene.options.kills - kills))
+        with relay(servers.port(1), crashes.exchange) as url:
+            code, text = scene.run(f"{words} --workers {(1, 3)[len(missed) % 2]}", url)
+        assert code == 0 and crashes.kills, f"the restore has ended with {code}: {text[-300:]}"
         missed.append(len(missed_objects(servers, kind, objects)))
-        torn += crash.is_torn
-        print(f"        {graph}, kill {number + 1}: {missed[-1]} missed", flush=True)
+        kills, torn = kills + crashes.kills, torn + crashes.torn
+        print(f"        {graph}: {crashes.kills} kills, {crashes.torn} with a cut log, {missed[-1]} missed", flush=True)
         servers.call("DELETE", "schema/Target")
-    facts = f"{len(missed)} kills, {torn} with a cut log; missed objects: {missed}"
+    facts = f"{kills} kills, {torn} with a cut log; missed objects after each restore: {missed}"
     assert not any(missed), facts
     return facts
 

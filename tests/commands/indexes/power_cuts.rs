@@ -15,7 +15,7 @@ const APPEND: (&str, &str) = ("POST", "/v1/batch/references");
 const FLUSH: (&str, &str) = ("DELETE", "/v1/batch/objects");
 const NODES: (&str, &str) = ("GET", "/v1/cluster/statistics");
 const LOST: &str = "the server has lost confirmed writes in a restart: 4 objects";
-const COMPARISON: &str = "compare objects of";
+const COMPARISON: &str = "comparing objects of";
 /// The objects of the first batch whose writes the power cut undoes.
 const UNDONE: RangeInclusive<u128> = 3..=6;
 /// An object of the first batch that an application edits.
