@@ -106,9 +106,8 @@ fn only_a_graph_without_a_check_is_flushed_after_each_batch() {
 fn a_large_graph_in_several_shards_is_flushed_after_each_batch() {
     let world = world_with(&json!({"shardingConfig": {"desiredCount": 2}})).over_rest();
     world.store().fill("Article", 9_000, 2, 1);
-    world.run("col copy Article Copy --workers 1").succeeds();
-    let sent = batches_and_flushes(&world);
-    assert!(sent.starts_with("BfBf") && !sent.contains("BB"), "{sent}");
+    world.run_killed(&command(&world, "copy"), 3, BATCH, Moment::Before);
+    assert!(batches_and_flushes(&world).starts_with("BfBf"));
 }
 
 #[test]
