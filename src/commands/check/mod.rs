@@ -15,7 +15,7 @@ use crate::commands::session::{OperationFuture, Session};
 use crate::error::Result;
 use crate::printed;
 use crate::weaviate::Role;
-pub(super) use repair::{cancel_repair, repair_collection};
+pub(super) use repair::{cancel_repair, repair_collection, repair_tenants_within_job};
 pub(crate) use report::CheckReport;
 use scan::{OnMiss, Scan, ScanPlan};
 

@@ -3,17 +3,19 @@
 //! The indexes themselves hold its progress. So each attempt scans from the start, finds only what is still missing,
 //! and needs no proof that the collection is that of the attempt before.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
 use crate::commands::check::repair_writes::Mending;
-use crate::commands::check::report::CheckReport;
+use crate::commands::check::report::{CheckReport, LISTED};
 use crate::commands::check::scan::{Scan, ScanPlan};
 use crate::commands::copy::RepairedStandby;
 use crate::commands::driver::{Driver, NewJob, Operation};
 use crate::commands::earlier::{Earlier, Fate};
+use crate::commands::live::handle::CollectionHandle;
 use crate::commands::live::identity::check_server_address_unchanged;
 use crate::commands::live::indexes::{
     CheckGaps, RepairRounds, RewrittenObjects, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
@@ -21,6 +23,7 @@ use crate::commands::live::indexes::{
 };
 use crate::commands::live::obligations;
 use crate::commands::live::permissions::{self, StepNeedingPermission};
+use crate::commands::recorded::notes::RESUME_COUNT;
 use crate::commands::recorded::setting_names::REPAIR;
 use crate::commands::request::{CheckOptions, Work};
 use crate::commands::session::facts::require_stage_result;
@@ -37,9 +40,6 @@ use crate::model::CollectionName;
 use crate::pipe::Group;
 use crate::printed;
 use crate::weaviate::{Client, CollectionSink, CollectionSource, Role};
-
-/// The maximum number of tenants and indexes that the summary lists.
-const LISTED: usize = 10;
 
 /// Runs `col check --repair` for one collection as a job, which has the server index again the objects that searches
 /// miss.
@@ -68,6 +68,29 @@ pub(in crate::commands) fn repair_collection<'a>(
             follows_another: false,
         };
         driver.plan_and_run(&mut operation).await
+    })
+}
+
+/// Repairs the indexes of these `tenants` as a stage of another job, whose `folder` records the temporary changes. That
+/// job must undo them afterwards, whatever the result: its nudges and its activations.
+pub(in crate::commands) fn repair_tenants_within_job<'a>(
+    session: &'a Session,
+    live: &'a CollectionHandle,
+    folder: &'a Arc<JobFolder>,
+    tenants: &'a BTreeSet<String>,
+) -> OperationFuture<'a, CheckReport> {
+    Box::pin(async move {
+        let plan = ScanPlan::for_tenants(session, live, tenants).await?;
+        let is_resumed = RESUME_COUNT.is_in(&folder.state()?);
+        let mending = Mending {
+            reindexer: reindexer_with_recorded_doubts(&plan.client, folder, &plan.definition)?,
+            folder: folder.clone(),
+            rewritten: RewrittenObjects::new(folder, 0),
+            standby: None,
+            follows_another: is_resumed || session.policy.progress.retries() > 0,
+            is_first_scan: AtomicBool::new(true),
+        };
+        repair_in_rounds(session, &plan, &mending).await
     })
 }
 
@@ -298,38 +321,7 @@ impl Verb for Repair<'_> {
     }
 
     async fn run(&self, _: Mend, _: &Job, _: RepairFacts) -> Result<RepairFacts> {
-        let mut mended = 0;
-        let mut left_by_first_round = None;
-        let mut rounds = RepairRounds::default();
-        // Indexing an object again can make others unreachable in a graph, so only a scan that repairs nothing counts.
-        let mut report = loop {
-            let scan = Scan::new(self.session, &self.plan, Some(&self.mending), &|_| Ok(()))?;
-            let scan: OperationFuture<'_, CheckReport> = Box::pin(scan.run());
-            let report = scan.await?;
-            mended += report.mended;
-            left_by_first_round.get_or_insert(report.unfindable);
-            rounds.show(
-                self.session,
-                &self.plan.name,
-                report.mended,
-                report.unfindable,
-            );
-            self.mending.is_first_scan.store(false, Ordering::Relaxed);
-            if report.mended == 0 || !rounds.record_round_and_should_continue(report.mended) {
-                break report;
-            }
-        };
-        if report.mended > 0 {
-            report.add_unchecked_parts(CheckGaps {
-                failures: [UNSTABLE_INDEX_MESSAGE.to_owned()].into(),
-                ..CheckGaps::default()
-            });
-        }
-        // A round whose searches have failed takes its objects for repaired, and a later one misses them again.
-        let missed_again = report
-            .unfindable
-            .saturating_sub(left_by_first_round.unwrap_or(0));
-        report.mended = mended.saturating_sub(missed_again);
+        let report = repair_in_rounds(self.session, &self.plan, &self.mending).await?;
         let summary = Some(repair_summary(&report, &self.mending)?);
         // Changes may be left to undo, because a tenant may have been deactivated between the two writes of an object.
         undo_temporary_changes(self.session, &self.plan.client, &self.mending.folder).await?;
@@ -344,6 +336,43 @@ impl Verb for Repair<'_> {
     fn summary(&self, _: &Job, facts: &RepairFacts) -> Result<Summary> {
         require_stage_result(Mend, facts.summary.as_ref()).cloned()
     }
+}
+
+/// Scans the collection and has the missed objects indexed again, until a scan repairs nothing or the rounds stop
+/// converging. Returns the report of the last scan, with the repairs of all.
+async fn repair_in_rounds(
+    session: &Session,
+    plan: &ScanPlan,
+    mending: &Mending<'_>,
+) -> Result<CheckReport> {
+    let mut mended = 0;
+    let mut left_by_first_round = None;
+    let mut rounds = RepairRounds::default();
+    // Indexing an object again can make others unreachable in a graph, so only a scan that repairs nothing counts.
+    let mut report = loop {
+        let scan = Scan::new(session, plan, Some(mending), &|_| Ok(()))?;
+        let scan: OperationFuture<'_, CheckReport> = Box::pin(scan.run());
+        let report = scan.await?;
+        mended += report.mended;
+        left_by_first_round.get_or_insert(report.unfindable);
+        rounds.show(session, &plan.name, report.mended, report.unfindable);
+        mending.is_first_scan.store(false, Ordering::Relaxed);
+        if report.mended == 0 || !rounds.record_round_and_should_continue(report.mended) {
+            break report;
+        }
+    };
+    if report.mended > 0 {
+        report.add_unchecked_parts(CheckGaps {
+            failures: [UNSTABLE_INDEX_MESSAGE.to_owned()].into(),
+            ..CheckGaps::default()
+        });
+    }
+    // A round whose searches have failed takes its objects for repaired, and a later one misses them again.
+    let missed_again = report
+        .unfindable
+        .saturating_sub(left_by_first_round.unwrap_or(0));
+    report.mended = mended.saturating_sub(missed_again);
+    Ok(report)
 }
 
 fn repair_summary(report: &CheckReport, mending: &Mending<'_>) -> Result<Summary> {

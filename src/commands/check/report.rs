@@ -13,6 +13,8 @@ use crate::weaviate::Index;
 
 /// The number of ids of missed objects that the report keeps as examples for each tenant and index.
 const FIRST_IDS: usize = 3;
+/// The maximum number of tenants and indexes that the summary of a job lists.
+pub(super) const LISTED: usize = 10;
 
 /// The result of `col check` for one collection: the objects that searches miss, and the parts that were not checked.
 #[derive(Debug, Default)]
@@ -91,6 +93,17 @@ impl CheckReport {
         self.gaps.refusals.is_empty()
             && self.gaps.failures.is_empty()
             && (self.skips_inactive || self.inactive.is_empty())
+    }
+
+    /// True if searches fail, or miss objects for another reason than duplicate vectors.
+    pub fn has_unrepaired_faults(&self) -> bool {
+        self.missing > 0 || self.repairable > 0 || !self.gaps.failures.is_empty()
+    }
+
+    /// The sentences for the summary of another job on what searches still miss, and on what was not checked.
+    pub fn describe_what_is_left(&self) -> Vec<String> {
+        let misses = self.describe_misses().take(LISTED);
+        misses.chain(self.describe_gaps_and_causes()).collect()
     }
 
     pub fn verdict(&self) -> Verdict {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::commands::check::repair_writes::Mending;
 use crate::commands::check::report::CheckReport;
 use crate::commands::listing::keys::Keys;
-use crate::commands::live::handle::Fields;
+use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::indexes::{
     IndexCheck, Miss, OtherWriters, QueueWait, SmallTenants, keys_of_misses,
 };
@@ -83,6 +83,35 @@ impl ScanPlan {
             active,
             to_activate,
             left_out,
+        })
+    }
+
+    /// The plan to scan those of these `tenants` that are still active or can be activated, for a job that is already
+    /// connected to the collection `live`. Such a plan is not shown, so it has no version.
+    pub async fn for_tenants(
+        session: &Session,
+        live: &CollectionHandle,
+        tenants: &BTreeSet<String>,
+    ) -> Result<Self> {
+        let server = session.server_handle(&live.client);
+        let mut states = server
+            .fetch_selected_tenant_states(&live.name, tenants)
+            .await?;
+        states.sort_by(|one, two| one.name.cmp(&two.name));
+        let names_with = |status: TenantStatus| {
+            let matching = states.iter().filter(|it| it.status == status);
+            Vec::from_iter(matching.map(|it| it.name.clone()))
+        };
+        let active = names_with(TenantStatus::Hot);
+        Ok(ScanPlan {
+            client: live.client.clone(),
+            name: live.name.clone(),
+            version: String::new(),
+            definition: Definition::clone(&live.definition),
+            active: active.iter().map(|it| Tenant::named(it)).collect(),
+            to_activate: names_with(TenantStatus::Cold),
+            left_out: Vec::new(),
+            skips_inactive: false,
         })
     }
 

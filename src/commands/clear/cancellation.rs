@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::commands::clear::recreate::{Recreation, UndoOutcome};
 use crate::commands::live::identity::check_server_address_unchanged;
+use crate::commands::live::indexes::{has_nudges_to_undo, undo_nudges};
 use crate::commands::live::obligations;
 use crate::commands::session::Session;
 use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
@@ -62,9 +63,10 @@ pub(in crate::commands) async fn cancel_unfinished_clear(
 ) -> Result<()> {
     let state = &folder.state()?;
     let folder = Arc::new(folder);
-    if !folder.obligations()?.is_empty() {
+    if !folder.obligations()?.is_empty() || has_nudges_to_undo(&folder)? {
         let client = server.new_client(Role::Target)?;
         check_server_address_unchanged(session, state, &client)?;
+        Box::pin(undo_nudges(session, &client, &folder)).await?;
         let undone =
             delete_scratch_and_recreate_collection(session, &folder, state, &client).await?;
         obligations::undo_cancelled_job_changes(session, &folder, state, &client).await?;

@@ -1,5 +1,7 @@
 //! The stages of a clear, and their results.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::commands::session::facts::require_stage_result;
@@ -23,6 +25,8 @@ pub(super) enum Stage {
     /// Deactivates the tenants that the job has activated. This is a stage of its own because no later attempt would
     /// deactivate them for a finished job.
     Deactivate,
+    /// Makes sure that searches find the objects which remain in the tenants that the job has deactivated.
+    MakeSearchable,
 }
 
 impl engine::Stage for Stage {
@@ -34,6 +38,7 @@ impl engine::Stage for Stage {
             Stage::Recreate => "re-create",
             Stage::CountLeft => "count left",
             Stage::Deactivate => "deactivate",
+            Stage::MakeSearchable => "make searchable",
         }
     }
 }
@@ -46,6 +51,19 @@ pub(super) struct ClearFacts {
     /// The first setting of the re-created collection that differs from the original.
     pub differs: Option<String>,
     left: Option<ObjectsLeft>,
+    /// The inactive tenants with a graph index that may have lost some of their objects, but not all.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub thinned: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub search: Option<SearchOutcome>,
+}
+
+/// The result of [`Stage::MakeSearchable`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct SearchOutcome {
+    /// True if searches may still miss some of the remaining objects.
+    pub is_incomplete: bool,
+    pub notes: Vec<String>,
 }
 
 impl engine::Learned for ClearFacts {

@@ -15,6 +15,7 @@ mod method;
 mod plan;
 mod recreate;
 mod scratch_check;
+mod searchable;
 mod selected_count;
 mod unfinished_job;
 mod unloaded;
@@ -28,6 +29,7 @@ use super::backup::safety_backup::SafetyBackup;
 use super::driver::{Driver, NewJob, Operation};
 use super::earlier::{Earlier, Fate};
 use super::live::identity::{IdentityGuard, check_server_address_unchanged};
+use super::live::indexes::undo_nudges;
 use super::live::obligations::blocked_writes::{self, open_still_blocking_backups};
 use super::live::obligations::definition::SavedSchema;
 use super::recorded::notes::SERVER_START_TIME;
@@ -194,6 +196,7 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn check_source_and_undo_changes(&self, earlier: &mut Earlier) -> Result<()> {
+        Box::pin(undo_nudges(self.session, &self.client, &earlier.folder)).await?;
         if !earlier.will_be_resumed() {
             return Ok(());
         }

@@ -7,6 +7,7 @@ use tokio::sync::OnceCell;
 
 use crate::commands::clear::facts::{ClearFacts, ObjectsLeft, SchemaCheck, Stage};
 use crate::commands::clear::recreate::Recreation;
+use crate::commands::clear::searchable::{make_tenants_searchable, thinned_tenants};
 use crate::commands::clear::selected_count::sum_object_counts;
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::listing::reconcile;
@@ -15,6 +16,7 @@ use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::live::identity::IdentityGuard;
 use crate::commands::live::identity::replicas;
 use crate::commands::live::identity::{LastDeletion, read_first_witnesses};
+use crate::commands::live::indexes::undo_nudges;
 use crate::commands::live::obligations;
 use crate::commands::live::obligations::definition;
 use crate::commands::live::progress::{is_not_worth_recording, valid_until_server_restart};
@@ -55,8 +57,9 @@ pub(super) struct Clear<'a> {
     pub(super) selection: Selection,
     /// Inactive tenants that are activated to delete their objects by id.
     pub(super) to_activate: BTreeSet<Tenant>,
-    /// A cell that is set once this attempt has activated the tenants in `to_activate`.
-    pub(super) activated: OnceCell<()>,
+    /// A cell that is set once this attempt has activated the tenants in `to_activate`. It has their numbers of objects
+    /// at that time, if the clear may thin out their graph indexes.
+    pub(super) activated: OnceCell<BTreeMap<Tenant, u64>>,
     /// True if some tenants are inactive.
     pub(super) has_inactive: bool,
     pub(super) live: CollectionHandle,
@@ -164,7 +167,7 @@ impl Clear<'_> {
     /// deleted. A clear by id first deletes the witnesses that it has spared.
     async fn delete_witnesses_and_count_remaining(
         &self,
-        facts: &ClearFacts,
+        facts: &mut ClearFacts,
     ) -> Result<ObjectsLeft> {
         let name = &self.request.collection;
         if self.request.delete_schema {
@@ -199,6 +202,10 @@ impl Clear<'_> {
             let began = job_start_millis(&self.folder.state()?)?;
             let proof = self.recreation.prove_safety()?;
             let sizes = BTreeMap::from_iter(tenants.into_iter().zip(counts));
+            if self.may_thin_out_graphs() {
+                let before = self.activated.get();
+                facts.thinned = thinned_tenants(&self.live, &self.folder, before, &sizes)?;
+            }
             // The ids are listed over REST, because the gRPC address may lead to a stale copy that shows other objects.
             let source = self
                 .deletion_source(Some(&proof), Fields::KeysOverRest)
@@ -369,13 +376,20 @@ impl Clear<'_> {
         }
         let tenants: Vec<String> = self.to_activate.iter().map(Tenant::to_string).collect();
         let name = &self.request.collection;
-        let activate = || {
+        let activate = || async {
             temporary_activation::record_and_activate_tenants(
                 &self.folder,
                 &self.client,
                 name,
                 &tenants,
             )
+            .await?;
+            if !self.may_thin_out_graphs() {
+                return Ok(BTreeMap::new());
+            }
+            let activated = Vec::from_iter(self.to_activate.iter().cloned());
+            let counts = self.client.counts_of(name, &activated).await?;
+            Ok::<_, Error>(BTreeMap::from_iter(activated.into_iter().zip(counts)))
         };
         self.activated.get_or_try_init(activate).await?;
         Ok(true)
@@ -400,6 +414,14 @@ impl Clear<'_> {
     /// Deactivates the tenants that the job has activated and lifts its block on writes, whether the job succeeded or
     /// not. A change that cannot be undone now stays recorded as an obligation.
     pub(super) async fn undo_temporary_changes(&self, outcome: &Result<Summary>) -> Result<()> {
+        if outcome.is_err() {
+            let session = self.session.with_short_retries();
+            if let Err(error) = Box::pin(undo_nudges(&session, &self.client, &self.folder)).await {
+                session.warn(&format!(
+                    "some vectors may differ in one bit until the job is resumed or cancelled: {error}"
+                ));
+            }
+        }
         let is_owed = |owed: &Obligation| {
             matches!(
                 owed,
@@ -419,21 +441,40 @@ impl Clear<'_> {
         .await
     }
 
+    /// True if the clear deletes a selection from a collection with a graph index.
+    fn may_thin_out_graphs(&self) -> bool {
+        let has_graph = |all: CollectionIndexSettings| all.vectors.iter().any(|it| it.is_graph);
+        self.selection.selects_objects()
+            && CollectionIndexSettings::of(&self.live.definition).is_ok_and(has_graph)
+    }
+
+    /// Deactivates the tenants that the job has activated, if the collection is still the same.
+    async fn deactivate_tenants(&self) -> Result<()> {
+        obligations::check_identity_and_undo_changes(
+            self.session,
+            &self.folder,
+            &self.client,
+            &self.guard,
+        )
+        .await
+    }
+
+    /// The command that repairs the indexes of the cleared tenants.
+    fn repair_command(&self) -> PrintedCommand {
+        let inactive = self.request.inactive;
+        PrintedCommand::of(printed::Verb::Check, &self.request.collection)
+            .with([Flag::Repair, Flag::Tenants(self.request.tenants.clone())])
+            .with((inactive == ClearInactive::Activate).then_some(Flag::ActivateTenants))
+            .with((inactive == ClearInactive::Skip).then_some(Flag::SkipInactive))
+    }
+
     /// The note for a selection that has deleted most objects, but not all. Until the server's cleanup, searches reach
     /// the others through the deleted nodes of the graph, and a shard that is loaded again no longer allows that.
     fn thinned_index_note(&self, deleted: u64, left: ObjectsLeft) -> Option<String> {
-        let has_graph = |all: CollectionIndexSettings| all.vectors.iter().any(|it| it.is_graph);
-        if !self.selection.selects_objects()
-            || !(1..deleted).contains(&left.total?)
-            || !CollectionIndexSettings::of(&self.live.definition).is_ok_and(has_graph)
-        {
+        if !self.may_thin_out_graphs() || !(1..deleted).contains(&left.total?) {
             return None;
         }
-        let inactive = self.request.inactive;
-        let repair = PrintedCommand::of(printed::Verb::Check, &self.request.collection)
-            .with([Flag::Repair, Flag::Tenants(self.request.tenants.clone())])
-            .with((inactive == ClearInactive::Activate).then_some(Flag::ActivateTenants))
-            .with((inactive == ClearInactive::Skip).then_some(Flag::SkipInactive));
+        let repair = self.repair_command();
         Some(format!(
             "most objects were deleted, so vector searches may miss the rest after a restart of the server \
              or a deactivation of their tenant; in that case, run `{repair}`"
@@ -470,11 +511,14 @@ impl Verb for Clear<'_> {
         Ok(stages)
     }
 
-    fn after(&self, _: &ClearFacts) -> Result<Vec<Stage>> {
+    fn after(&self, facts: &ClearFacts) -> Result<Vec<Stage>> {
         let is_woken = |owed: &Obligation| matches!(owed, Obligation::WokenTenants { .. });
         let mut stages = vec![Stage::CountLeft];
         if self.folder.obligations()?.iter().any(is_woken) {
             stages.push(Stage::Deactivate);
+        }
+        if !facts.thinned.is_empty() {
+            stages.push(Stage::MakeSearchable);
         }
         Ok(stages)
     }
@@ -501,17 +545,20 @@ impl Verb for Clear<'_> {
                 let is_checked = facts.check.as_ref() == Some(&passed);
                 facts.differs = self.recreation.recreate(self.session, is_checked).await?;
             }
-            Stage::CountLeft => facts.set_remaining_object_counts(
-                self.delete_witnesses_and_count_remaining(&facts).await?,
-            ),
-            Stage::Deactivate => {
-                obligations::check_identity_and_undo_changes(
-                    self.session,
-                    &self.folder,
-                    &self.client,
-                    &self.guard,
-                )
-                .await?
+            Stage::CountLeft => {
+                let left = self
+                    .delete_witnesses_and_count_remaining(&mut facts)
+                    .await?;
+                facts.set_remaining_object_counts(left);
+            }
+            Stage::Deactivate => self.deactivate_tenants().await?,
+            Stage::MakeSearchable => {
+                let session = self.session;
+                let folder = &self.folder;
+                let search = make_tenants_searchable(session, &self.live, folder, &facts.thinned);
+                facts.search = Some(search.await?);
+                Box::pin(undo_nudges(session, &self.client, folder)).await?;
+                self.deactivate_tenants().await?;
             }
         }
         Ok(facts)
@@ -561,7 +608,8 @@ impl Verb for Clear<'_> {
             notes.push(format!("the re-created schema differs: {first}"));
         }
 
-        let verdict = if notes.is_empty() {
+        let search = facts.search.clone().unwrap_or_default();
+        let verdict = if notes.is_empty() && !search.is_incomplete {
             Verdict::Complete
         } else {
             Verdict::Incomplete
@@ -586,7 +634,17 @@ impl Verb for Clear<'_> {
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
-        notes.extend(self.thinned_index_note(tally.accepted, left));
+        notes.extend(search.notes);
+        // The tenants that were active anyway are not loaded again by the job, so it cannot check them.
+        let is_checked = |it: &Tenant| facts.thinned.contains(it.as_str());
+        if search.is_incomplete {
+            let repair = self.repair_command();
+            notes.push(format!(
+                "vector searches may miss the remaining objects; run `{repair}`"
+            ));
+        } else if facts.search.is_none() || !self.chosen.iter().all(is_checked) {
+            notes.extend(self.thinned_index_note(tally.accepted, left));
+        }
         if let Some(count) = UNCOUNTED_TENANTS.of(&self.folder.state()?)? {
             self.session
                 .reporter

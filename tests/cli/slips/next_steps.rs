@@ -118,10 +118,11 @@ fn the_repair_after_a_clear_reaches_its_inactive_tenant() {
     world.store().set_activity("Shop", "north", Activity::Cold);
     let ids = [0, 1].map(|nth| sample_id("Shop", 1, nth).to_string());
     std::fs::write(world.at("ids"), ids.join("\n")).unwrap();
-    let ended = world.run("col clear Shop --ids @ids --tenant north --activate-tenants --force");
+    let ended =
+        world.run("col clear Shop --ids @ids --tenant north,south --activate-tenants --force");
     let repair = printed(
         &ended.succeeds().words(),
-        "col check Shop --repair --tenant north --activate-tenants",
+        "col check Shop --repair --tenant north,south --activate-tenants",
     );
     world.run(&format!("{repair} --force")).succeeds();
 }

@@ -60,7 +60,12 @@ fn targets_with_nudged_vectors(folder: &JobFolder) -> Result<Vec<(CollectionName
     if ExactKind::of(&identity).only_reads() {
         return Ok(all);
     }
-    for name in identity.targets() {
+    // A clear has no target, and repairs the collection that it deletes from.
+    let names = match ExactKind::of(&identity) {
+        ExactKind::Clear => vec![identity.source.as_str()],
+        _ => identity.targets().collect(),
+    };
+    for name in names {
         let doubts = read_recorded_doubts(folder, name)?;
         if !doubts.keys_with_flipped_bits().is_empty() {
             all.push((CollectionName::parse(name)?, doubts));

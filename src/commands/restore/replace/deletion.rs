@@ -80,6 +80,13 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
             let outcome = target.with_tenants_active(&tenant, delete).await;
             none_if_tenant_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
+        if is_last {
+            // Searches pass through the deleted nodes of a graph only until its tenant is loaded again. So the search
+            // check must see the tenant as applications will.
+            let reload = || Box::pin(target.inactive.reload_if_kept_for_witness(&tenant[0]));
+            let policy = target.session.context().policy;
+            policy.run("deactivate tenants", reload).await?;
+        }
     }
     Ok(deletion.done)
 }
