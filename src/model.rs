@@ -19,6 +19,7 @@ mod reference_graph;
 mod selector;
 mod similar;
 mod tenant;
+mod time_to_live;
 
 pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permission, User};
 pub(crate) use address::Address;
@@ -36,6 +37,7 @@ pub(crate) use reference_graph::{Reached, ReferenceGraph, reachable_from};
 pub(crate) use selector::{Selector, is_meant, is_pattern};
 pub use similar::closest;
 pub use tenant::Tenant;
+pub(crate) use time_to_live::{ExpirySettings, HiddenObjects};
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -16,6 +16,7 @@
 mod assurance;
 pub(crate) mod encryption;
 mod ends;
+mod expired;
 mod features;
 mod formats;
 mod header;

@@ -20,7 +20,7 @@ use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
 use super::training::QuantizerTrainingStates;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::damaged;
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{HiddenObjects, Key, ObjectId, Tenant};
 use crate::pipe::Selection;
 use crate::sync::Mutex;
 
@@ -43,6 +43,7 @@ pub(crate) struct TenantsSuppliedByArchive {
     /// The notes that also apply to a part of the archive.
     cautions: Vec<String>,
     has_only_declared: bool,
+    hidden: Option<HiddenObjects>,
     /// True once the stored bytes of the units were found intact.
     is_checked: bool,
 }
@@ -61,8 +62,9 @@ impl TenantsSuppliedByArchive {
         let training = tenants
             .iter()
             .map(|it| (it.clone(), training.is_trained(it)));
-        let mut cautions =
-            Vec::from_iter(notes.iter().find(|it| *it == Trailer::EDITED_NOTE).cloned());
+        let is_caution =
+            |it: &&String| *it == Trailer::EDITED_NOTE || *it == Trailer::REFERRED_NOTE;
+        let mut cautions = Vec::from_iter(notes.iter().filter(is_caution).cloned());
         let doubt = archive
             .replica_read_guarantee()
             .filter(|it| *it != ReplicaReadGuarantee::Proven);
@@ -75,6 +77,7 @@ impl TenantsSuppliedByArchive {
             training: training.collect(),
             cautions,
             has_only_declared: trailer.is_some_and(|it| it.has_only_declared_properties()),
+            hidden: archive.objects_hidden_in_source(),
             is_checked: false,
             shown: Arc::new(Selection {
                 tenants: Some(tenants),
@@ -345,6 +348,13 @@ impl ArchiveUnits for RestorePointUnits {
     fn tenants_supplied_by_unit(&self, index: u64) -> Option<&Arc<Selection>> {
         let stored = self.places.get(index as usize)?;
         Some(&self.tenants_by_archive[stored.part].shown)
+    }
+
+    fn hidden_objects_by_tenants(&self) -> Option<Vec<(HiddenObjects, BTreeSet<Tenant>)>> {
+        let parts = self.tenants_by_archive.iter();
+        let hidden =
+            parts.filter_map(|it| Some((it.hidden.clone()?, it.tenants().cloned().collect())));
+        Some(hidden.collect())
     }
 
     fn older_archive_names(&self) -> Vec<&str> {

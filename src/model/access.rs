@@ -109,29 +109,37 @@ impl AccessRules {
         }
     }
 
-    /// The roles that allow an action on `old` and not on `new`.
-    pub fn losing_access(&self, old: &CollectionName, new: &CollectionName) -> Vec<&str> {
-        let loses = |permissions: &BTreeSet<Permission>| {
-            let actions = |name| {
-                let allowed = permissions.iter().filter(|it| it.applies_to(name));
-                BTreeSet::from_iter(allowed.map(|it| it.action.clone()))
-            };
-            !actions(old).is_subset(&actions(new))
-        };
-        let roles = self
-            .roles
-            .iter()
-            .filter(|(_, permissions)| loses(permissions));
-        roles.map(|(role, _)| role.as_str()).collect()
+    /// The roles that are known to lose an action when an alias moves from `old` to `new`, even with the permissions
+    /// that they get from `added`. A regular expression may match `new`, so it counts as access.
+    pub fn losing_access(
+        &self,
+        old: &CollectionName,
+        new: &CollectionName,
+        added: Option<&AccessRules>,
+    ) -> Vec<&str> {
+        let mut losing = Vec::new();
+        for (role, permissions) in &self.roles {
+            let more = added.and_then(|it| it.roles.get(role));
+            let kept = permissions
+                .iter()
+                .chain(more.into_iter().flatten())
+                .filter(|it| it.applies_to(new) || it.regular_expression().is_some());
+            let kept = BTreeSet::from_iter(kept.map(|it| &it.action));
+            let mut used = permissions
+                .iter()
+                .filter(|it| it.works_through_alias() && it.applies_to(old));
+            if used.any(|it| !kept.contains(&it.action)) {
+                losing.push(role.as_str());
+            }
+        }
+        losing
     }
 
     /// The patterns that are neither names nor globs. Only the server knows which collections they match.
     pub fn regular_expressions(&self) -> BTreeSet<&str> {
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_*:-".contains(letter);
-        let patterns = self.roles.values().flatten();
-        let patterns = patterns.filter_map(Permission::collection);
-        patterns
-            .filter(|it| !it.replace(".*", "*").chars().all(is_plain))
+        let permissions = self.roles.values().flatten();
+        permissions
+            .filter_map(Permission::regular_expression)
             .collect()
     }
 
@@ -164,6 +172,20 @@ impl Permission {
     fn collection(&self) -> Option<&str> {
         let mut scopes = self.scopes.values();
         scopes.find_map(|scope| scope.get(COLLECTION).map(String::as_str))
+    }
+
+    /// The pattern of collections, if it is neither a name nor a glob.
+    fn regular_expression(&self) -> Option<&str> {
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "_*:-".contains(letter);
+        self.collection()
+            .filter(|it| !it.replace(".*", "*").chars().all(is_plain))
+    }
+
+    /// True for an action on objects or tenants, and for reading the schema, which applications do through an alias.
+    /// Backups, aliases and changes of a schema name the collection itself.
+    fn works_through_alias(&self) -> bool {
+        let action = &self.action;
+        action.ends_with("_data") || action.ends_with("_tenants") || action == "read_collections"
     }
 
     fn applies_to(&self, name: &CollectionName) -> bool {

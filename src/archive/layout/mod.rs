@@ -23,6 +23,7 @@ pub(super) mod parquet;
 pub(super) mod sealed_units;
 
 pub(in crate::archive) use lines::page_from_lines;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -32,7 +33,7 @@ use crate::archive::trailer::{Ending, Trailer};
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
 use crate::job::{Cursor, LaneId, Place, Receipt};
-use crate::model::Key;
+use crate::model::{HiddenObjects, Key, Tenant};
 use crate::pipe::{Budget, Page, Reject, Selection, Visit, Walk};
 use crate::storage::Storage;
 
@@ -275,6 +276,12 @@ pub(crate) trait ArchiveUnits: Send + Sync {
 
     /// The tenants that a unit of a restore point supplies; `None` if all its objects count.
     fn tenants_supplied_by_unit(&self, _index: u64) -> Option<&Arc<Selection>> {
+        None
+    }
+
+    /// The expired objects that the source hid when each archive of a restore point began, with the tenants that this
+    /// archive supplies. `None` if this is no restore point.
+    fn hidden_objects_by_tenants(&self) -> Option<Vec<(HiddenObjects, BTreeSet<Tenant>)>> {
         None
     }
 

@@ -122,6 +122,11 @@ impl<'a> Transfer<'a> {
         })
     }
 
+    /// The roles, users and assignments that the target has after the transfer, besides its own.
+    pub fn wanted_rules(&self) -> &AccessRules {
+        &self.wanted
+    }
+
     fn open_key_file(&self) -> Result<Option<KeyFile>> {
         let path = self.options.new_keys_to.as_deref();
         path.map(KeyFile::open).transpose()

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::archive::encryption::Encryption;
 use crate::archive::{
     Contents, Ending, Features, Format, Header, OpeningFiles, Options, QuantizerTrainingStates,
-    SinkOptions, SortedIndexEntries, UnfinishedArchive,
+    SinkOptions, SortedIndexEntries, Trailer, UnfinishedArchive,
 };
 use crate::catalog::{HALF_FILLED_TAG, swap_full_and_diff};
 use crate::commands::backup::base_and_keys::{archive_workspace_of_job, open_base};
@@ -19,14 +19,17 @@ use crate::commands::backup::stream::PipedDocument;
 use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
 use crate::commands::inventory::encode_omitted_tenants_note;
 use crate::commands::live::quantizers;
-use crate::commands::recorded::notes::{ARCHIVE, PUBLISHED};
+use crate::commands::recorded::notes::{ARCHIVE, PUBLISHED, job_start_millis};
 use crate::error::{Error, IoContext as _, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::{Job, Verdict};
-use crate::journal::JobFolder;
-use crate::model::{CollectionName, Definition};
+use crate::journal::{Flag, JobFolder};
+use crate::model::{CollectionName, Definition, HiddenObjects};
 use crate::storage::{Local, Storage as _};
 use crate::{disk, engine};
+
+/// The flag of a backup whose collection hides expired objects, and is the target of a reference property.
+pub(super) const IS_REFERRED_TO: Flag = Flag::named("referred to");
 
 /// The highest sequence number in the names of archives that start in the same second. No collection can get so many
 /// archives within a second.
@@ -258,6 +261,24 @@ impl Backup<'_> {
         }
     }
 
+    /// The notes by which a restore tells the expired objects that the collection hid when the backup began. There are
+    /// none for a collection that hides no such objects.
+    fn hidden_objects_notes(&self) -> Result<Vec<String>> {
+        let start = job_start_millis(&self.state)?;
+        let Some(hidden) = HiddenObjects::at(start, &self.definition_at_start()?)? else {
+            return Ok(Vec::new());
+        };
+        let mut notes = vec![format!(
+            "{}{}",
+            Trailer::SERVER_START_NOTE_PREFIX,
+            hidden.time
+        )];
+        if IS_REFERRED_TO.is_in(&self.state) {
+            notes.push(Trailer::REFERRED_NOTE.to_owned());
+        }
+        Ok(notes)
+    }
+
     fn build_archive_ending(
         &self,
         job: &Job,
@@ -283,6 +304,7 @@ impl Backup<'_> {
         )?;
         notes.extend(QuantizerTrainingStates::of(states).notes());
         notes.extend(self.all_members_declared_note()?);
+        notes.extend(self.hidden_objects_notes()?);
         notes.extend(assurance);
 
         let tenants = facts

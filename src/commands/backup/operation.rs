@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::base_and_keys::{BaseRequirements, Lineage};
 use super::discard::{self, discard_unfinished_backup};
+use super::header::IS_REFERRED_TO;
 use super::job::{Backup, FinishedBackup, SEALED_STATE};
 use super::lease::{Lease, LeaseRequest};
 use super::next_backup;
@@ -41,7 +42,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::{Bounds, Identity, Summary};
 use crate::journal::{JobFolder, Obligation, State};
-use crate::model::matches_glob;
+use crate::model::{HiddenObjects, matches_glob};
 use crate::storage::Storage;
 use crate::sync::Mutex;
 
@@ -465,6 +466,14 @@ impl Operation for BackupOperation<'_> {
         } = &*plan;
 
         let marks = seen.collect_identity_marks().await?;
+        let mut is_referred_to = false;
+        if HiddenObjects::are_possible_in(&found.definition)? {
+            let server = self.session.server_handle(client);
+            is_referred_to = server
+                .visible_reference_targets()
+                .await?
+                .contains(&request.collection);
+        }
         let fill = |folder: &JobFolder| {
             marks.save(folder)?;
             lineage.save_unless_default(folder)?;
@@ -489,6 +498,9 @@ impl Operation for BackupOperation<'_> {
 
             if let Some(job) = &plan.filler {
                 FILLER.set(state, &job.to_string());
+            }
+            if is_referred_to {
+                IS_REFERRED_TO.set(state);
             }
             if *reads_again {
                 READ_AGAIN.set(state);

@@ -45,7 +45,9 @@ use super::live::identity::{
 };
 use super::live::indexes::undo_nudges;
 use super::live::source::ReadScope;
-use super::receiver::{self, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules};
+use super::receiver::{
+    self, COPY_SWITCH_ALIAS, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules,
+};
 use super::recorded::notes::SERVER_START_TIME;
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::question::{Question, Risk};
@@ -271,6 +273,19 @@ impl<'a> CopyOperation<'a> {
     }
 }
 
+/// Fails if the switch of an alias would lock a role out. A resumed job that has already named the alias goes on,
+/// because it may have blocked writes or moved other aliases.
+fn refuse_locking_out_roles(group: &[CollectionPlan], earlier: Option<&Earlier>) -> Result<()> {
+    let resumed = earlier.filter(|it| it.will_be_resumed());
+    for planned in group {
+        let alias = COPY_SWITCH_ALIAS.of_member(planned.target.member);
+        if !resumed.is_some_and(|it| alias.is_in(&it.state)) {
+            planned.target.refuse_locking_out_roles()?;
+        }
+    }
+    Ok(())
+}
+
 impl Operation for CopyOperation<'_> {
     type Plan = Vec<CollectionPlan>;
 
@@ -350,7 +365,9 @@ impl Operation for CopyOperation<'_> {
             None => error,
         })?;
 
+        let added = self.access.map(Transfer::wanted_rules);
         for (member, planned) in (0..).zip(&mut group) {
+            Box::pin(planned.target.find_locked_out_roles(self.session, added)).await?;
             let recorded =
                 continued.map(|it| job_settings::recorded_skipped_vectors(&it.state, member));
             let lacking = planned.choose_omitted_vectors(recorded.transpose()?)?;
@@ -383,6 +400,7 @@ impl Operation for CopyOperation<'_> {
     }
 
     async fn dry_run(&self, group: &Vec<CollectionPlan>, earlier: Option<&Earlier>) -> Result<()> {
+        refuse_locking_out_roles(group, earlier)?;
         let earlier = match earlier {
             Some(earlier) if self.may_replace_unfinished_sync(earlier)? => None,
             earlier => earlier,
@@ -404,6 +422,7 @@ impl Operation for CopyOperation<'_> {
         group: &Vec<CollectionPlan>,
         earlier: Option<&Earlier>,
     ) -> Result<Vec<Question>> {
+        refuse_locking_out_roles(group, earlier)?;
         plan::questions::questions_before_copy(self.session, group, earlier).await
     }
 
@@ -420,6 +439,7 @@ impl Operation for CopyOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         let session = self.session;
+        refuse_locking_out_roles(group, earlier)?;
         for planned in group {
             session.show_plan(&build_displayed_plan(planned));
             planned

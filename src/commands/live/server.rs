@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::session::Session;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::model::{AccessRules, CollectionName, Definition, Key, Tenant};
 use crate::retry::Policy;
 use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState, Uptime};
@@ -24,6 +24,19 @@ impl<'a> ServerHandle<'a> {
     pub fn new(policy: &Policy, client: &'a Client) -> Self {
         let policy = policy.clone();
         ServerHandle { client, policy }
+    }
+
+    /// The collections that reference properties on the server lead to, as far as the API key may read the schemas.
+    pub async fn visible_reference_targets(self) -> Result<BTreeSet<CollectionName>> {
+        let all = match self.collections().await {
+            Err(error) if error.kind() == Kind::Unauthorised => Vec::new(),
+            listed => listed?,
+        };
+        let mut targets = BTreeSet::new();
+        for definition in all {
+            targets.extend(definition.referred_collections()?);
+        }
+        Ok(targets)
     }
 }
 

@@ -277,6 +277,7 @@ async fn compare_finished_target(
         .check_and_select_objects()
         .await?
         .into_compared_selection();
+    selection.filters = planned.filters_of_job(state)?;
     if let Collection::Found(found) = &target.current_collection {
         selection.left_out_properties.extend(
             target

@@ -90,6 +90,7 @@ impl Group {
             all.push(ArchivePlan {
                 request: request.clone(),
                 selection,
+                expiry: None,
                 contents: OnceCell::new(),
                 recorded_difference: None,
                 survey: None,
@@ -132,6 +133,7 @@ impl ArchivePlan {
             name: &self.target.name,
             definition: &self.target.fitted.definition,
             contents: &self.contents,
+            filters: &self.selection.filters,
             progress: StageProgress::unrecorded(),
         }
     }

@@ -94,6 +94,7 @@ impl CollectionRestore<'_> {
             name: &self.target.name,
             definition: &self.target.definition,
             contents: &self.contents,
+            filters: &self.selection.filters,
         };
         precheck.check_and_select_objects().await
     }

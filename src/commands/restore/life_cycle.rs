@@ -9,6 +9,7 @@ use tokio::sync::OnceCell;
 
 use super::ambiguous_files::refuse_ambiguous_file;
 use super::collection_restore::CollectionRestore;
+use super::expired::leave_out_expired_objects;
 use super::facts::{MemberFacts, RestoreFacts};
 use super::plan::plan;
 use super::replace::start::ReplaceStart;
@@ -18,7 +19,7 @@ use super::{
     ArchivePlan, RestoreOperation, already_done, dry_run, plans_with_anything_to_restore,
     provisional, questions, target_plans, unfinished_job,
 };
-use crate::commands::access::WithAccess;
+use crate::commands::access::{Transfer, WithAccess};
 use crate::commands::backup::safety_archive::release_safety_archives;
 use crate::commands::compare::verify::stage;
 use crate::commands::driver::{Driver, NewJob, Operation};
@@ -105,6 +106,7 @@ impl Operation for RestoreOperation<'_> {
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<Vec<ArchivePlan>> {
         Box::pin(self.add_holders_to_archives(earlier)).await?;
         let mut group = self.plan_targets().await?;
+        Box::pin(leave_out_expired_objects(self.session, &mut group, earlier)).await?;
         for warning in group.iter().flat_map(|planned| planned.archive.warnings()) {
             self.session.warn(&warning);
         }
@@ -117,9 +119,12 @@ impl Operation for RestoreOperation<'_> {
             .iter()
             .try_for_each(questions::refuse_missing_properties_key)?;
         if !earlier.is_some_and(|it| it.will_be_resumed() || it.blocks_new_command()) {
+            let access = self.driver.and_then(|it| it.access);
+            let added = access.map(Transfer::wanted_rules);
             for planned in &mut group {
                 Box::pin(planned.add_cautions(self.session)).await?;
                 Box::pin(planned.plan_alias_switch(self.session)).await?;
+                Box::pin(planned.target.find_locked_out_roles(self.session, added)).await?;
                 planned.target.filled = Box::pin(planned.tenants_to_write(self.session)).await?;
             }
             let targets = group.iter_mut().map(|it| &mut it.target).collect();
@@ -152,6 +157,7 @@ impl Operation for RestoreOperation<'_> {
     }
 
     async fn dry_run(&self, group: &Vec<ArchivePlan>, earlier: Option<&Earlier>) -> Result<()> {
+        refuse_locking_out_roles(group)?;
         receiver::refuse_targets_used_through_alias(self.session, &self.client, earlier).await?;
         for planned in plans_with_anything_to_restore(group) {
             let shown = dry_run::dry_run(
@@ -175,6 +181,7 @@ impl Operation for RestoreOperation<'_> {
         if self.is_retrying_rejects() {
             return Ok(Vec::new());
         }
+        refuse_locking_out_roles(group)?;
         let mut all = Vec::from_iter(questions::empty_archives_question(group, earlier));
         all.extend(
             questions::overwrite_confirmation_questions(self.session, group, earlier).await?,
@@ -207,6 +214,7 @@ impl Operation for RestoreOperation<'_> {
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         let session = self.session;
+        refuse_locking_out_roles(group)?;
         let archives = group.iter().map(|planned| &planned.archive);
         let in_use = self.in_use.insert(ArchivesInUse::mark_for_restore(
             &self.group.identity,
@@ -347,6 +355,7 @@ impl Operation for RestoreOperation<'_> {
                 is_known.then(|| group.iter().map(ArchivePlan::expected_object_count).sum());
             note_targets(state);
             group.iter().for_each(|it| it.record_holder_paths(state));
+            group.iter().for_each(|it| it.record_expiry(state));
             let archives = requests.iter().map(|request| request.archive.display());
             state.archives = archives.map(|archive| archive.to_string()).collect();
             starts.iter().for_each(|start| start.record_in_state(state));
@@ -410,6 +419,13 @@ impl Operation for RestoreOperation<'_> {
     }
 }
 
+/// Fails if the switch of an alias would lock a role out. Only the plan of a new job looks for such roles.
+fn refuse_locking_out_roles(group: &[ArchivePlan]) -> Result<()> {
+    group
+        .iter()
+        .try_for_each(|it| it.target.refuse_locking_out_roles())
+}
+
 /// Opens the targets of the `claimed` job, and returns the verb that runs its stages.
 pub(super) fn build_restore_verb<'a>(
     session: &'a Session,
@@ -417,6 +433,9 @@ pub(super) fn build_restore_verb<'a>(
     claimed: &ClaimedJob,
 ) -> Result<Restore<'a>> {
     group.retain(|planned| planned.request.has_anything_to_restore());
+    for planned in &mut group {
+        planned.select_like_job(&claimed.state)?;
+    }
     // A resumed job may have searched for holders again, because it had not used them yet. So they are saved again.
     for planned in &group {
         if claimed.is_resumed && planned.request.tenant_sources.is_some() {

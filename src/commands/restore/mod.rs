@@ -16,6 +16,7 @@ mod dangling_references;
 pub(super) mod drill;
 mod dry_run;
 pub(crate) mod earlier_options;
+mod expired;
 mod facts;
 pub(super) mod forecast;
 mod foreign_file_gaps;
@@ -66,7 +67,7 @@ use crate::commands::recorded::{JobSettings, unfinished};
 use crate::error::Result;
 use crate::job::{self, Identity};
 use crate::journal::JobFolder;
-use crate::model::CollectionName;
+use crate::model::{CollectionName, ExpirySettings};
 use crate::weaviate::{Client, Role};
 pub(crate) use damage::{any_job_awaits_other_archive, apply_use_archive_flag};
 pub(super) use facts::expected_object_counts;
@@ -92,6 +93,8 @@ pub(super) struct ArchivePlan {
     is_known_readable: bool,
     /// The part of the archive that is restored, as far as it is known without reading it.
     selection: Selection,
+    /// The time to live of the target, if the selection leaves out expired objects.
+    expiry: Option<ExpirySettings>,
     /// The summary of the archived objects. It is empty until the archive has been read.
     contents: OnceCell<contents::Contents>,
 

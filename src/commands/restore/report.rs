@@ -58,8 +58,16 @@ impl CollectionRestore<'_> {
                 .subset
                 .describe_selection_for_report(tally.accepted),
         );
-        let distinct = facts.selected_archive_part()?.distinct_ids;
-        if let Some(missing) = self.request.subset.missing_ids_sentence(tally, distinct) {
+        let part = facts.selected_archive_part()?;
+        notes.extend(part.hidden_objects_note());
+        // The id of an expired object is not missing from the archive.
+        let mut found = tally;
+        found.accepted += part.hidden;
+        if let Some(missing) = self
+            .request
+            .subset
+            .missing_ids_sentence(found, part.distinct_ids)
+        {
             notes.push(missing);
             verdict = verdict.max(Verdict::Incomplete);
         }

@@ -14,13 +14,13 @@ mod token;
 mod tree;
 
 use std::cmp::Ordering;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Place, Result};
-use crate::model::{Definition, Key, PropertyType, Times, closest, matches_glob};
+use crate::model::{Definition, Key, PropertyType, Tenant, Times, closest, matches_glob};
 use operand::{Operand, Order};
 use parse::{Check, Literal, Relation, Test, Value, parse};
 use token::Mistake;
@@ -44,6 +44,8 @@ struct Checked {
     /// Refers to `tests`.
     tree: Tree<usize>,
     tests: Vec<TypedTest>,
+    /// The tenants whose objects are tested; `None` means all. Every object of another tenant matches.
+    tenants: Option<BTreeSet<Tenant>>,
 }
 
 #[derive(Debug)]
@@ -63,7 +65,7 @@ enum TypedCheck {
 
 impl PartialEq for Filter {
     fn eq(&self, other: &Self) -> bool {
-        self.text() == other.text()
+        self.text() == other.text() && self.0.tenants == other.0.tenants
     }
 }
 
@@ -84,6 +86,15 @@ impl Filter {
 
     /// Parses a filter, and checks its names and values against the definition.
     pub fn new(text: &str, definition: &Definition) -> Result<Self> {
+        Filter::for_tenants(text, definition, None)
+    }
+
+    /// Like [`Filter::new`], for a filter that tests only the objects of these `tenants`, and matches all others.
+    pub(crate) fn for_tenants(
+        text: &str,
+        definition: &Definition,
+        tenants: Option<BTreeSet<Tenant>>,
+    ) -> Result<Self> {
         let tree = parse(text).map_err(|mistake| explain(text, mistake))?;
         let properties = definition.properties()?;
         let mut tests = Vec::new();
@@ -97,6 +108,7 @@ impl Filter {
             text: text.to_owned(),
             tree,
             tests,
+            tenants,
         })))
     }
 
@@ -125,6 +137,7 @@ impl Filter {
         Evaluation {
             filter: &self.0,
             results: Vec::new(),
+            is_exempt: false,
         }
     }
 }
@@ -134,11 +147,19 @@ pub struct Evaluation<'a> {
     filter: &'a Checked,
     /// The result of each test so far.
     results: Vec<bool>,
+    /// True if the filter does not test the objects of this object's tenant.
+    is_exempt: bool,
 }
 
 impl Evaluation<'_> {
     /// A new object begins.
     pub fn object(&mut self, key: &Key, times: Times) {
+        let tenants = self.filter.tenants.as_ref();
+        self.is_exempt = tenants.is_some_and(|it| !it.contains(&key.tenant));
+        if self.is_exempt {
+            self.results.clear();
+            return;
+        }
         let results = self.filter.tests.iter().map(|test| {
             let json = match test.name.as_str() {
                 ID => Some(format!("\"{}\"", key.id)),
@@ -179,7 +200,7 @@ impl Evaluation<'_> {
     /// The result after all properties of the object.
     pub fn is_match(&self) -> bool {
         let result = |test: &usize| self.results.get(*test) == Some(&true);
-        self.filter.tree.holds(&result)
+        self.is_exempt || self.filter.tree.holds(&result)
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod added_references;
 mod cancel;
+mod expired;
 mod inactive;
 mod limits;
 mod nights;
@@ -11,6 +12,7 @@ mod replace;
 mod roles;
 mod settings;
 mod switch;
+mod thinned;
 mod writers;
 
 use std::time::Duration;

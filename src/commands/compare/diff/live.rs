@@ -1,14 +1,15 @@
 //! Compares an archive with a live collection for `verify --live`, and tells what a comparison means for a job.
 //!
-//! `verify --live` counts every difference. The comparisons of jobs, which know reasons for some differences, are in
-//! `after_backup`, `after_restore` and `after_copy`.
+//! `verify --live` counts every difference, except that a collection may lack the expired objects which a restore leaves
+//! out. The comparisons of jobs, which know further reasons, are in `after_backup`, `after_restore` and `after_copy`.
 
 use std::path::Path;
 
 use super::end::{End, InspectedEnd};
-use super::{ComparisonOptions, DiffRequest, StrictJudge, compare_ends};
+use super::judge::{Judge, Judgement};
+use super::{ComparisonOptions, DiffRequest, compare_ends};
 use crate::archive::{Archive, Selection};
-use crate::commands::compare::diff::report::Comparison;
+use crate::commands::compare::diff::report::{Change, Comparison};
 use crate::commands::inventory::read_marks::ArchivesInUse;
 use crate::commands::inventory::record;
 use crate::commands::session::Session;
@@ -16,6 +17,7 @@ use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
 use crate::journal::StageProgress;
+use crate::model::{ExpirySettings, Filter, Key, Times};
 use crate::weaviate::Replicas;
 
 /// The maximum number of differences that are listed at the end of a job.
@@ -69,7 +71,11 @@ pub(crate) async fn verify_live_with_replicas(
         progress: StageProgress::unrecorded(),
     };
     let is_source = two.definition.name()? == archive.header().collection;
-    let mut found = compare_ends(session, one, two, &wanted, &StrictJudge).await?;
+    let mut judge = LiveJudge::default();
+    if let Some(expiry) = ExpirySettings::restarted_by_writes(&two.definition)? {
+        judge.unexpired = archive.unexpired_filters(&expiry)?;
+    }
+    let mut found = compare_ends(session, one, two, &wanted, &judge).await?;
     // Only a comparison with the archive's own source is recorded, because a collection that was restored from the
     // archive equals it, whatever it lacks.
     if found.exit_code() == 0
@@ -86,6 +92,36 @@ pub(crate) async fn verify_live_with_replicas(
         found.left_out.push(unknown.to_owned());
     }
     Ok(found)
+}
+
+/// The judge of `verify --live`, which explains only the absence of expired objects.
+#[derive(Default)]
+struct LiveJudge {
+    /// The filters that an archived object matches unless it had expired.
+    unexpired: Vec<Filter>,
+}
+
+impl Judge for LiveJudge {
+    fn classify_difference(&self, _: Change, _: &Key, _: Option<Times>) -> Judgement {
+        Judgement::Differs
+    }
+
+    fn classify_with_both_times(
+        &self,
+        change: Change,
+        key: &Key,
+        [archived, _]: [Option<Times>; 2],
+    ) -> Judgement {
+        let is_left_out = |filter: &Filter| {
+            let mut evaluation = filter.evaluate();
+            evaluation.object(key, archived.unwrap_or_default());
+            !evaluation.is_match()
+        };
+        if change == Change::Missing && self.unexpired.iter().any(is_left_out) {
+            return Judgement::Explained("objects that had expired when the backup began");
+        }
+        Judgement::Differs
+    }
 }
 
 /// Changes the kind of an error from `SourceRefused` to `TargetRefused`, and leaves other errors as they are. A

@@ -8,7 +8,6 @@ use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::live::server::ServerHandle;
 use crate::commands::proof::ReadyForSwitch;
 use crate::commands::receiver::aliases::create::version_supports_aliases;
-use crate::commands::receiver::aliases::locked_out_roles::locked_out_roles_warning;
 use crate::commands::receiver::{Caution, Target, TargetPlan};
 use crate::commands::recorded::{JobSettings, RecordedJob};
 use crate::commands::session::Session;
@@ -150,9 +149,7 @@ impl TargetPlan {
         permissions::check_api_key_permissions(session, client, name.as_str(), &[Some(step)])
             .await?;
 
-        if let Some(old) = &self.aliased {
-            let cautions = locked_out_roles_warning(session, client, old, name).await?;
-            self.cautions.extend(cautions);
+        if self.aliased.is_some() {
             return Ok(Vec::new());
         }
 

@@ -4,12 +4,10 @@
 //! Restores and copies warn if the target will delete objects as soon as they are written. This module only builds the
 //! filters and the warnings; the server deletes the objects.
 
-use jiff::Timestamp;
-
 use crate::commands::receiver::{Caution, TargetRules};
 use crate::count::counted;
 use crate::error::Result;
-use crate::model::{Definition, Filter, Times};
+use crate::model::{Definition, ExpirySettings, Filter, Times};
 use crate::pipe::Selection;
 
 /// The time-to-live rule of a collection, evaluated at one moment: tells which objects had expired by then.
@@ -28,21 +26,13 @@ impl<'a> TimeToLiveRule<'a> {
     /// Evaluates the time-to-live rule of the schema at `time`, in Unix milliseconds by the server's clock. `None` if
     /// the collection has no time to live.
     pub fn from_schema_at_time(time: i64, definition: &'a Definition) -> Result<Option<Self>> {
-        if !definition.has_ttl()? {
-            return Ok(None);
-        }
-        let settings = &definition.value()?["objectTtlConfig"];
-        let lifetime = settings["defaultTtl"]
-            .as_i64()
-            .unwrap_or(0)
-            .saturating_mul(1_000);
-        let limit = Timestamp::from_millisecond(time.saturating_sub(lifetime)).ok();
-        let rule = settings["deleteOn"].as_str().zip(limit);
-        Ok(rule.map(|(field, limit)| TimeToLiveRule {
-            definition,
-            expired_filter: format!("{field} <= \"{limit}\""),
-            field: field.to_owned(),
-            limit: limit.as_millisecond(),
+        Ok(ExpirySettings::of(definition)?.and_then(|settings| {
+            Some(TimeToLiveRule {
+                definition,
+                expired_filter: settings.expired_filter(time)?,
+                limit: settings.latest_expired_start(time)?.as_millisecond(),
+                field: settings.field,
+            })
         }))
     }
 

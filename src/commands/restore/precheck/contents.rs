@@ -58,6 +58,9 @@ pub(in crate::commands::restore) struct Contents {
     /// The number of objects that have expired by the time to live of the target.
     #[serde(skip)]
     pub expired: u64,
+    /// The number of objects that are left out, because the source hid them as expired. They are not in `count`.
+    #[serde(skip)]
+    pub hidden: u64,
     /// Set once the checksums of the summarised objects are verified.
     #[serde(skip)]
     pub verified: OnceCell<()>,
@@ -118,6 +121,7 @@ impl Contents {
             repeated: _,
             are_repeats_equal: _,
             expired: _,
+            hidden: _,
             verified: _,
         } = later;
         self.count += count;

@@ -24,13 +24,14 @@ use crate::archive::{Archive, Selection};
 use crate::commands::receiver::{AbsentColumns, TimeToLiveRule};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::session::Session;
+use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
 use crate::journal::StageProgress;
-use crate::model::{CollectionName, Definition, Tenant};
+use crate::model::{CollectionName, Definition, Filter, Tenant};
 use crate::weaviate::{Client, Collection};
 use contents::{CheckCriteria, Contents};
-use selection::build_archive_selection;
+use selection::{build_archive_selection, object_count_without_reading};
 use summary::{summary_from_objects, trailer_summary_if_all_declared};
 
 /// The name of the note that holds the time against which the check decides whether an object has expired.
@@ -47,6 +48,8 @@ pub(super) struct Precheck<'a> {
     pub definition: &'a Definition,
     /// The summary of the archived objects. It is empty until the archive has been read.
     pub contents: &'a OnceCell<Contents>,
+    /// The filter of the user, and those that leave out expired objects.
+    pub filters: &'a [Filter],
     /// Where the reads of the archive record how far they have come. Nothing is recorded before a job exists.
     pub progress: StageProgress,
 }
@@ -69,6 +72,9 @@ pub(super) struct SelectedPart {
     /// The number of objects that had expired at the start.
     #[serde(default)]
     pub expired: u64,
+    /// The number of objects that are left out, because the source hid them as expired. They are not `expected`.
+    #[serde(default)]
+    pub hidden: u64,
     /// The columns that the file lacks in all rows, and whose values a merge must not erase. Comparisons ignore them.
     /// Empty in jobs of earlier releases.
     #[serde(default, skip_serializing_if = "AbsentColumns::is_empty")]
@@ -76,6 +82,13 @@ pub(super) struct SelectedPart {
 }
 
 impl SelectedPart {
+    /// The sentence that counts the expired objects which are left out; `None` if there are none.
+    pub fn hidden_objects_note(&self) -> Option<String> {
+        let objects = counted(self.hidden, "object");
+        (self.hidden > 0)
+            .then(|| format!("left out: {objects} that had expired when the backup began"))
+    }
+
     /// The part of the archive and of the target that a comparison reads.
     pub fn into_compared_selection(self) -> Selection {
         let mut selection = self.selection;
@@ -100,9 +113,40 @@ impl Precheck<'_> {
         })
     }
 
-    /// The part of the archive that the options select, before any object is read.
+    /// The part of the archive that the options select, without the expired objects, before any object is read.
     fn requested_selection(&self) -> Result<Selection> {
-        build_archive_selection(self.request, self.archive, self.definition)
+        Ok(Selection {
+            filters: self.filters.to_vec(),
+            ..build_archive_selection(self.request, self.archive, self.definition)?
+        })
+    }
+
+    /// Adds to the summary `found`, which was made by `measure`, how many objects the filters for expired ones have
+    /// left out. With `--where` or `--ids`, that reads the archive once more.
+    async fn count_hidden_objects(
+        &self,
+        found: &mut Contents,
+        measure: CheckCriteria<'_>,
+    ) -> Result<()> {
+        let whole = build_archive_selection(self.request, self.archive, self.definition)?;
+        if whole.filters == self.filters {
+            return Ok(());
+        }
+        let mut all = object_count_without_reading(self.archive, &whole);
+        if whole.selects_objects() {
+            let progress = self.progress.with_basis(&"with hidden objects")?;
+            let measure = CheckCriteria {
+                selection: &whole,
+                progress: &progress,
+                ..measure
+            };
+            let stop = |passed| self.report_progress_or_stop(passed);
+            let with_hidden = Box::pin(summary_from_objects(self.archive, &measure, stop)).await?;
+            all = with_hidden.count;
+            found.distinct_ids = with_hidden.distinct_ids;
+        }
+        found.hidden = all.saturating_sub(found.count);
+        Ok(())
     }
 
     /// The archived schema, with the new names of its properties.
@@ -194,6 +238,7 @@ impl Precheck<'_> {
                     .await?
                 }
             };
+            self.count_hidden_objects(&mut found, measure).await?;
             found.expired = self
                 .count_expired_objects(&found, there.unwrap_or(self.definition))
                 .await?;

@@ -115,7 +115,7 @@ impl Precheck<'_> {
                 left_out.extend(warning);
             }
         }
-        Ok(SelectedPart {
+        let part = SelectedPart {
             selection,
             left_out,
             expected,
@@ -124,7 +124,14 @@ impl Precheck<'_> {
             tenants,
             protected,
             expired: self.contents.get().map_or(0, |found| found.expired),
-        })
+            hidden: self.contents.get().map_or(0, |found| found.hidden),
+        };
+        if self.session.is_dry_run
+            && let Some(note) = part.hidden_objects_note()
+        {
+            self.session.emit_note(&note);
+        }
+        Ok(part)
     }
 
     /// Returns `lengths` with the names that the vectors have in the archive. A selection needs these, because it is

@@ -1,0 +1,110 @@
+//! A job that deletes objects of an inactive tenant searches for the others after it has deactivated that tenant.
+//!
+//! The sandbox has no graph that a deletion could break, so `tests/scripts/deletions.py` shows the fault itself.
+
+use std::time::Duration;
+
+use elysiactl::sandbox::{Activity, Rule, When, sample_id};
+use serde_json::json;
+use support::program::{Exit, Moment, World};
+
+use super::{back_up, import, with_tenants};
+
+const SET_STATES: &str = "PUT /v1/schema/Article/tenants";
+
+fn deactivate_all(world: &World) {
+    for tenant in ["a", "b", "c"] {
+        world
+            .store()
+            .set_activity("Article", tenant, Activity::Cold);
+    }
+}
+
+/// A check waits until a missed object is too old to belong to a running batch of another program.
+fn let_writes_age(world: &World) {
+    world.store().advance_clock(Duration::from_mins(2));
+}
+
+fn assert_all_inactive(world: &World) {
+    let states = world.store().tenants("Article");
+    assert!(
+        states.values().all(|it| *it == Activity::Cold),
+        "{states:?}"
+    );
+}
+
+/// Inactive tenants, of which `a` and `b` each have an object that searches miss. Returns the command that deletes
+/// another object of `a`.
+fn with_missed_objects() -> (World, String) {
+    let world = with_tenants();
+    for (tenant, at) in [("a", 3), ("b", 1)] {
+        let ids = [sample_id("Article", 1, at)];
+        world.store().unindex("Article", tenant, &ids, None);
+    }
+    deactivate_all(&world);
+    let_writes_age(&world);
+    let ids = world.at("ids.txt");
+    std::fs::write(&ids, sample_id("Article", 1, 0).to_string()).unwrap();
+    let clear = "col clear Article --ids @ids.txt --activate-tenants --force";
+    (world, clear.to_owned())
+}
+
+#[test]
+fn a_replace_loads_a_thinned_tenant_again_before_it_searches() {
+    let world = with_tenants();
+    let restore = back_up(&world, "");
+    import(&world, "a", &[100, 101], &json!({"title": "later"}));
+    deactivate_all(&world);
+    world
+        .run(&format!("{restore} --replace --force"))
+        .succeeds();
+
+    let writes = world.writes();
+    let is_deletion = |it: &String| it.starts_with("DELETE");
+    let deleted = writes.iter().position(is_deletion).unwrap();
+    assert_eq!(writes[deleted + 1..deleted + 3], [SET_STATES; 2]);
+    assert_eq!(world.store().count("Article"), 30);
+    assert_all_inactive(&world);
+}
+
+#[test]
+fn a_filtered_clear_repairs_only_the_inactive_tenants_that_it_has_thinned() {
+    let (world, clear) = with_missed_objects();
+    world.run(&clear).succeeds();
+    let untouched = ("b".to_owned(), sample_id("Article", 1, 1));
+    assert_eq!(world.store().unfindable("Article"), [untouched]);
+    assert_eq!(world.store().count("Article"), 29);
+    assert_all_inactive(&world);
+}
+
+#[test]
+fn a_clear_that_cannot_repair_is_incomplete() {
+    let (world, clear) = with_missed_objects();
+    let forbidden = Rule::new("PATCH", "/v1/objects", When::Always, support::status(403));
+    world.sandbox.faults().add(forbidden);
+    let ended = world.run(&clear).exits(Exit::Incomplete);
+    ended.assert_has_words("vector searches may miss the remaining objects");
+    assert_all_inactive(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_clear_that_is_killed_in_its_repair_leaves_every_vector_exact() {
+    for is_resumed in [true, false] {
+        let (world, clear) = with_missed_objects();
+        let mut expected = world.store().dump("Article");
+        expected.retain(|it| it.id != sample_id("Article", 1, 0));
+        world.run_killed(&clear, 1, ("PATCH", "/v1/objects"), Moment::After);
+        let job = world.unfinished().unwrap();
+        let_writes_age(&world);
+        if is_resumed {
+            world.run(&format!("jobs resume {job}")).succeeds();
+            let missed = world.store().unfindable("Article");
+            assert!(missed.iter().all(|(tenant, _)| tenant != "a"), "{missed:?}");
+        } else {
+            world.run(&format!("jobs cancel {job} --force")).succeeds();
+        }
+        assert!(world.store().dump("Article") == expected);
+        assert_all_inactive(&world);
+    }
+}

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""After exit 0, searches find what a job has left in an inactive tenant, and no object that had expired.
+
+Needs an empty server without authentication that was started with OBJECTS_TTL_MINIMUM_DEFAULT_TTL=1s and with an
+OBJECTS_TTL_DELETE_SCHEDULE that does not come during the run, such as `0 0 29 2 *`.
+"""
+
+import os
+import random
+import subprocess
+import sys
+import tempfile
+import time
+import uuid
+
+from server import Server, arguments
+
+NAME = "Deletions"
+KEPT = 40
+DELETED = 1500
+LIFETIME_SECONDS = 8
+
+
+class Scene:
+    """One collection on the server, and a folder for the program."""
+
+    def __init__(self, options, folder):
+        self.options = options
+        self.folder = folder
+        self.server = Server(options.url)
+
+    def run(self, *words):
+        """Runs the program, requires exit code 0, and returns the last line of its output."""
+        places = ["--url", self.options.url, "--grpc-url", self.options.grpc_url, "--state-dir", f"{self.folder}/state"]
+        command = [os.path.abspath(self.options.program), *words, *places]
+        ended = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+        assert ended.returncode == 0, (words, ended.returncode, ended.stderr)
+        return ended.stdout.strip().rpartition("\n")[2]
+
+    def create(self, tenants=(), **settings):
+        self.server.send("DELETE", f"/v1/schema/{NAME}")
+        schema = {"class": NAME, "vectorizer": "none", "properties": [{"name": "n", "dataType": ["int"]}]}
+        self.server.call("POST", "schema", schema | {"multiTenancyConfig": {"enabled": bool(tenants)}} | settings)
+        if tenants:
+            self.server.call("POST", f"schema/{NAME}/tenants", [{"name": tenant} for tenant in tenants])
+
+    def write(self, numbers, tenant=""):
+        objects = [
+            {"class": NAME, "id": id_of(number), "tenant": tenant, "properties": {"n": number}, "vector": vector_of(number)}
+            for number in numbers
+        ]
+        self.server.call("POST", "batch/objects", {"objects": objects})
+
+    def set_state(self, tenants, state):
+        self.server.call("PUT", f"schema/{NAME}/tenants", [{"name": tenant, "activityStatus": state} for tenant in tenants])
+
+    def search(self, tenant=""):
+        """The ids that one search without a filter finds."""
+        scope = f'tenant: "{tenant}", ' if tenant else ""
+        query = f"{{Get {{{NAME}({scope}limit: 200, nearVector: {{vector: {vector_of(0)}}}) {{_additional {{id}}}}}}}}"
+        return {hit["_additional"]["id"] for hit in self.server.call("POST", "graphql", {"query": query})["data"]["Get"][NAME]}
+
+
+def id_of(number):
+    return str(uuid.UUID(int=number + 1))
+
+
+def vector_of(number):
+    draw = random.Random(number)
+    return [round(draw.uniform(-1, 1), 4) for _ in range(16)]
+
+
+def thin_out(scene, tenants, job):
+    """Lets the `job` delete most objects of inactive tenants. Returns what searches find, and what they should."""
+    scene.create(tenants)
+    for tenant in tenants:
+        scene.write(range(KEPT), tenant)
+    archive = scene.run("col", "backup", NAME, "-o", "backups")
+    scene.create(tenants)
+    for tenant in tenants:
+        scene.write(range(KEPT, KEPT + DELETED), tenant)
+        scene.write(range(KEPT), tenant)
+    scene.set_state(tenants, "COLD")
+    scene.run(*job(archive), "--force")
+    states = {tenant["activityStatus"] for tenant in scene.server.call("GET", f"schema/{NAME}/tenants")}
+    assert states == {"COLD"}, states
+    scene.set_state(tenants, "HOT")
+    return [scene.search(tenant) for tenant in tenants], {id_of(number) for number in range(KEPT)}
+
+
+def replace(scene):
+    return thin_out(scene, ["a", "b", "c"], lambda archive: ["col", "restore", archive, "--replace"])
+
+
+def clear(scene):
+    return thin_out(scene, ["a", "b"], lambda _: ["col", "clear", NAME, "--where", f"n >= {KEPT}", "--activate-tenants"])
+
+
+def expiry(scene):
+    """Restores a collection of which half had expired. Returns what a search finds, and what it found in the source."""
+    settings = {"enabled": True, "deleteOn": "_creationTimeUnix", "defaultTtl": LIFETIME_SECONDS, "filterExpiredObjects": True}
+    scene.create(objectTtlConfig=settings)
+    scene.write(range(KEPT, 2 * KEPT))
+    # The server tells its time only to the second.
+    time.sleep(LIFETIME_SECONDS + 1)
+    scene.write(range(KEPT))
+    visible = scene.search()
+    assert len(visible) == KEPT, len(visible)
+    archive = scene.run("col", "backup", NAME, "-o", "backups")
+    scene.server.call("DELETE", f"schema/{NAME}")
+    scene.run("col", "restore", archive, "--verify")
+    return [scene.search()], visible
+
+
+def main():
+    parts = {part.__name__: part for part in (replace, clear, expiry)}
+    parser = arguments(__doc__)
+    parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
+    options = parser.parse_args()
+    has_failed = False
+    for name in options.parts:
+        with tempfile.TemporaryDirectory() as folder:
+            scene = Scene(options, folder)
+            answers, expected = parts[name](scene)
+            scene.server.call("DELETE", f"schema/{NAME}")
+        is_right = all(found == expected for found in answers)
+        counts = [len(found) for found in answers]
+        print(f"{'ok' if is_right else 'FAILED'} {name}: searches find {counts} objects, expected {len(expected)}")
+        has_failed |= not is_right
+    return int(has_failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
