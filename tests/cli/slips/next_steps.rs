@@ -122,7 +122,7 @@ fn the_repair_after_a_clear_reaches_its_inactive_tenant() {
         world.run("col clear Shop --ids @ids --tenant north,south --activate-tenants --force");
     let repair = printed(
         &ended.succeeds().words(),
-        "col check Shop --repair --tenant north,south --activate-tenants",
+        "col check Shop --repair --tenant 'north,south' --activate-tenants",
     );
     world.run(&format!("{repair} --force")).succeeds();
 }
