@@ -16,6 +16,7 @@ import uuid
 from server import Server, arguments
 
 NAME = "Deletions"
+STANDBY = "DeletionsStandby"
 KEPT = 40
 DELETED = 1500
 LIFETIME_SECONDS = 8
@@ -51,14 +52,14 @@ class Scene:
         ]
         self.server.call("POST", "batch/objects", {"objects": objects})
 
-    def set_state(self, tenants, state):
-        self.server.call("PUT", f"schema/{NAME}/tenants", [{"name": tenant, "activityStatus": state} for tenant in tenants])
+    def set_state(self, tenants, state, name=NAME):
+        self.server.call("PUT", f"schema/{name}/tenants", [{"name": tenant, "activityStatus": state} for tenant in tenants])
 
-    def search(self, tenant=""):
+    def search(self, tenant="", name=NAME):
         """The ids that one search without a filter finds."""
         scope = f'tenant: "{tenant}", ' if tenant else ""
-        query = f"{{Get {{{NAME}({scope}limit: 200, nearVector: {{vector: {vector_of(0)}}}) {{_additional {{id}}}}}}}}"
-        return {hit["_additional"]["id"] for hit in self.server.call("POST", "graphql", {"query": query})["data"]["Get"][NAME]}
+        query = f"{{Get {{{name}({scope}limit: 200, nearVector: {{vector: {vector_of(0)}}}) {{_additional {{id}}}}}}}}"
+        return {hit["_additional"]["id"] for hit in self.server.call("POST", "graphql", {"query": query})["data"]["Get"][name]}
 
 
 def id_of(number):
@@ -96,6 +97,30 @@ def clear(scene):
     return thin_out(scene, ["a", "b"], lambda _: ["col", "clear", NAME, "--where", f"n >= {KEPT}", "--activate-tenants"])
 
 
+def sync(scene):
+    """Lets a sync delete most objects of inactive tenants in a standby. The next sync must accept the repaired objects."""
+    tenants = ["a", "b", "c"]
+    words = ["col", "copy", NAME, STANDBY, "--sync", "--activate-tenants"]
+    scene.server.send("DELETE", f"/v1/schema/{STANDBY}")
+    scene.create(tenants)
+    for tenant in tenants:
+        scene.write(range(KEPT, KEPT + DELETED), tenant)
+    scene.run(*words)
+    for tenant in tenants:
+        scene.write(range(KEPT), tenant)
+    scene.set_state(tenants, "COLD")
+    scene.run(*words)
+    scene.run("col", "clear", NAME, "--where", f"n >= {KEPT}", "--activate-tenants", "--force")
+    scene.run(*words, "--max-deletes", str(DELETED * len(tenants)))
+    scene.run(*words)
+    states = {tenant["activityStatus"] for tenant in scene.server.call("GET", f"schema/{STANDBY}/tenants")}
+    assert states == {"COLD"}, states
+    scene.set_state(tenants, "HOT", STANDBY)
+    answers = [scene.search(tenant, STANDBY) for tenant in tenants]
+    scene.server.call("DELETE", f"schema/{STANDBY}")
+    return answers, {id_of(number) for number in range(KEPT)}
+
+
 def expiry(scene):
     """Restores a collection of which half had expired. Returns what a search finds, and what it found in the source."""
     settings = {"enabled": True, "deleteOn": "_creationTimeUnix", "defaultTtl": LIFETIME_SECONDS, "filterExpiredObjects": True}
@@ -113,7 +138,7 @@ def expiry(scene):
 
 
 def main():
-    parts = {part.__name__: part for part in (replace, clear, expiry)}
+    parts = {part.__name__: part for part in (replace, clear, sync, expiry)}
     parser = arguments(__doc__)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     options = parser.parse_args()

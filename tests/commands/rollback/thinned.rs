@@ -108,3 +108,85 @@ fn a_clear_that_is_killed_in_its_repair_leaves_every_vector_exact() {
         assert_all_inactive(&world);
     }
 }
+
+const SYNC: &str = "col copy Article Standby --sync --activate-tenants";
+
+/// A standby whose tenants `a` and `b` have this `activity`, and each an object that searches miss. The source has since
+/// lost another object of `a`, and its tenants are inactive.
+fn with_outdated_standby(activity: Activity) -> World {
+    let world = with_tenants();
+    let_writes_age(&world);
+    world.run(SYNC).succeeds();
+    let store = world.store();
+    for (tenant, at) in [("a", 3), ("b", 1)] {
+        store.unindex("Standby", tenant, &[sample_id("Article", 1, at)], None);
+        store.set_activity("Standby", tenant, activity);
+    }
+    store.put("Article", "a", sample_id("Article", 1, 0), None);
+    deactivate_all(&world);
+    let_writes_age(&world);
+    world
+}
+
+/// How often the program has activated or deactivated tenants of the standby so far.
+fn state_changes(world: &World) -> usize {
+    let is_change = |it: &&String| *it == "PUT /v1/schema/Standby/tenants";
+    world.writes().iter().filter(is_change).count()
+}
+
+fn assert_standby_is_inactive(world: &World) {
+    let states = world.store().tenants("Standby");
+    assert!(
+        states.values().all(|it| *it == Activity::Cold),
+        "{states:?}"
+    );
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_sync_repairs_only_the_tenants_that_it_thins_and_deactivates() {
+    for activity in [Activity::Cold, Activity::Hot] {
+        let world = with_outdated_standby(activity);
+        world.run(SYNC).succeeds();
+        let untouched = ("b".to_owned(), sample_id("Article", 1, 1));
+        assert_eq!(world.store().unfindable("Standby"), [untouched]);
+        assert_eq!(world.store().count("Standby"), 29);
+        assert_standby_is_inactive(&world);
+        // The new update time of the repaired object is no foreign change.
+        world.run(SYNC).succeeds();
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_sync_neither_reloads_nor_repairs_a_tenant_that_stays_active() {
+    let world = with_outdated_standby(Activity::Hot);
+    for tenant in ["a", "b", "c"] {
+        world.store().set_activity("Article", tenant, Activity::Hot);
+    }
+    let before = state_changes(&world);
+    world.run(SYNC).succeeds();
+    assert_eq!(world.store().count("Standby"), 29);
+    assert_eq!(state_changes(&world), before);
+    assert_eq!(world.store().unfindable("Standby").len(), 2);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_sync_after_a_killed_one_repairs_the_thinned_tenant() {
+    for (activity, request) in [
+        (Activity::Hot, ("DELETE", "/v1/")),
+        (Activity::Cold, ("PATCH", "/v1/objects")),
+    ] {
+        let world = with_outdated_standby(activity);
+        let mut expected = world.store().dump("Standby");
+        expected.retain(|it| it.id != sample_id("Article", 1, 0));
+        world.run_killed(SYNC, 1, request, Moment::After);
+        let_writes_age(&world);
+        world.run(SYNC).succeeds();
+        assert!(world.store().unfindable("Standby").is_empty());
+        assert!(world.store().dump("Standby") == expected);
+        assert_standby_is_inactive(&world);
+        world.run(SYNC).succeeds();
+    }
+}

@@ -12,6 +12,8 @@ pub(super) struct SyncedObjects<'a> {
     pub standby: &'a Standby<'a>,
     pub comparison: &'a Comparison,
     pub keys: &'a Versions,
+    /// True if the objects are those that remain in tenants from which the sync has deleted others.
+    pub are_remaining: bool,
 }
 
 impl IndexStageJob for SyncedObjects<'_> {
@@ -21,6 +23,10 @@ impl IndexStageJob for SyncedObjects<'_> {
 
     fn is_only_writer_of_target(&self) -> bool {
         false
+    }
+
+    fn has_thinned_graphs(&self) -> bool {
+        self.are_remaining
     }
 
     /// Records the contents of objects that are about to be indexed again, so that the next scan accepts their new

@@ -55,6 +55,11 @@ pub(in crate::commands) trait IndexStageJob: Sync {
         false
     }
 
+    /// True if the job's deletions may have cut objects off in the graph indexes, so that the stage must search for them.
+    fn has_thinned_graphs(&self) -> bool {
+        false
+    }
+
     /// True if the stage `MakeSearchable` also checks the replicas of each tenant that it activates, and counts its
     /// objects.
     fn also_checks_replicas_and_counts(&self) -> bool {
@@ -269,7 +274,7 @@ impl<'a> MakeSearchableStage<'a> {
 
             let split = self.check.split_tenant_count();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
-            if target.needs_search_check()? {
+            if self.writer.has_thinned_graphs() || target.needs_search_check()? {
                 is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
                 let left = self.result.still_missed() - before.still_missed();
                 rounds.show(

@@ -6,10 +6,16 @@ use std::collections::BTreeSet;
 
 use super::StandbyUpdater;
 use super::order::sync_objects_in_window;
-use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
+use crate::commands::copy::sync::activation::{
+    ActivatedNames, Window, divide_into_windows, tenant_names,
+};
 use crate::commands::copy::sync::searchable::SyncedObjects;
+use crate::commands::listing::key_merge::KeyStream;
+use crate::commands::listing::versions::{Versions, key_before_tenant};
+use crate::commands::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;
-use crate::model::Tenant;
+use crate::model::{Key, Tenant};
+use crate::weaviate::{CollectionIndexSettings, TenantStatus};
 
 /// Copies the changed objects to all standbys, and deletes the objects that their sources no longer have. The objects
 /// of one tenant are handled in all standbys together, because they may refer to each other.
@@ -54,7 +60,7 @@ async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window)
         }
         sync_objects_in_window(group, window).await?;
         for follower in group {
-            follower.make_searchable(window).await?;
+            Box::pin(follower.make_searchable(window)).await?;
             let standby = &follower.standby;
             let changed = &follower.scan.tenants;
             let woken = standby.filter_tenants_of_window(window, |tenant, it| {
@@ -78,12 +84,32 @@ async fn activate_and_sync_window(group: &[StandbyUpdater<'_>], window: &Window)
 
 impl StandbyUpdater<'_> {
     /// Checks that searches find the objects that this sync has copied in a window, and repairs the indexes if not.
-    /// After an interrupted sync and with `--verify`, it checks all objects of the window.
+    /// In thinned tenants, after an interrupted sync and with `--verify`, it checks all objects.
     async fn make_searchable(&self, window: &Window) -> Result<()> {
         let target = &self.member.target;
         let standby = &self.standby;
-        let tenants = standby
-            .filter_tenants_of_window(window, |tenant, _| self.scan.tenants.contains(tenant));
+        let thinned = self.thinned_tenants(window).await?;
+        if !thinned.is_empty() {
+            // Searches pass through the deleted nodes of a graph only until its tenant is loaded again. So the check
+            // must see these tenants as applications will.
+            let names = tenant_names(&thinned);
+            for status in [TenantStatus::Cold, TenantStatus::Hot] {
+                standby.set_tenant_status(&names, status).await?;
+            }
+            let remaining = SyncedObjects {
+                standby,
+                comparison: &self.copier.comparison,
+                keys: &standby.record.standby,
+                are_remaining: true,
+            };
+            target
+                .make_searchable_in_active_tenants(&remaining, &thinned)
+                .await?;
+        }
+
+        let tenants = standby.filter_tenants_of_window(window, |tenant, _| {
+            self.scan.tenants.contains(tenant) && !thinned.contains(tenant)
+        });
         let has_written = self.done.lock().copied > 0 || !self.rejected.lock().is_empty();
         if tenants.is_empty() || !has_written && !target.must_search_for_earlier_writes()? {
             return Ok(());
@@ -97,10 +123,42 @@ impl StandbyUpdater<'_> {
             standby,
             comparison: &self.copier.comparison,
             keys,
+            are_remaining: false,
         };
         target
             .make_searchable_in_active_tenants(&synced, &BTreeSet::from_iter(tenants))
             .await
+    }
+
+    /// The tenants of a window that the sync is going to deactivate, and whose graph indexes may have lost some objects,
+    /// but not all, since they were loaded.
+    async fn thinned_tenants(&self, window: &Window) -> Result<BTreeSet<Tenant>> {
+        let standby = &self.standby;
+        let mut thinned = BTreeSet::new();
+        let indexes = CollectionIndexSettings::of(&standby.now.target);
+        if !indexes.is_ok_and(|all| all.vectors.iter().any(|it| it.is_graph)) {
+            return Ok(thinned);
+        }
+        let state = self.member.target.folder.state()?;
+        let follows_another = RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state);
+        for tenant in &window.tenants {
+            let Some(pair) = standby.tenants.get(tenant) else {
+                continue;
+            };
+            let is_borrowed = pair.is_inactive_in_standby();
+            if !self.scan.tenants.contains(tenant)
+                || !is_borrowed && !pair.needs_source_activation()
+            {
+                continue;
+            }
+            // An interrupted sync may have deleted objects. Only a borrowed tenant has been loaded again since.
+            let may_have_lost =
+                follows_another && !is_borrowed || has_key_in(&self.scan.deleted, tenant).await?;
+            if may_have_lost && has_key_in(&standby.record.standby, tenant).await? {
+                thinned.insert(tenant.clone());
+            }
+        }
+        Ok(thinned)
     }
 
     /// Activates the window's inactive tenants that have changes, in source and standby. With `has_references` it
@@ -124,4 +182,15 @@ impl StandbyUpdater<'_> {
             .activate_at_both_ends(&source, &inactive, done)
             .await
     }
+}
+
+/// True if `versions` has an object of this tenant.
+async fn has_key_in(versions: &Versions, tenant: &Tenant) -> Result<bool> {
+    let mut keys = versions.reader_for_range(key_before_tenant(tenant), Some(Key::last_in(tenant)));
+    while let Some((key, _)) = keys.next().await? {
+        if key.tenant == *tenant {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
