@@ -3,7 +3,7 @@
 //! The passes of a verb use different types: the first one copies objects from an archive to a collection, the second
 //! one adds references to the objects. Dynamic dispatch happens once in a pass, never for each batch.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -26,6 +26,7 @@ pub struct Ends {
     expected: Option<u64>,
     lanes: Option<Vec<(Member, Bounds)>>,
     last: Vec<Member>,
+    awaited: BTreeMap<Member, Vec<Member>>,
     serial: Vec<Member>,
     has_vectorizer: bool,
 }
@@ -39,6 +40,7 @@ impl Ends {
             expected: None,
             lanes: None,
             last: Vec::new(),
+            awaited: BTreeMap::new(),
             serial: Vec::new(),
             has_vectorizer: false,
         }
@@ -61,6 +63,11 @@ impl Ends {
     /// Sets the collections whose lanes begin only when all other lanes have ended.
     pub(crate) fn with_last_collections(self, last: Vec<Member>) -> Self {
         Ends { last, ..self }
+    }
+
+    /// Sets for some collections the others whose lanes must have ended before theirs begin. There must be no circle.
+    pub(crate) fn with_awaited_collections(self, awaited: BTreeMap<Member, Vec<Member>>) -> Self {
+        Ends { awaited, ..self }
     }
 
     /// Sets the collections that get one batch at a time, however many workers the pass has.
@@ -102,8 +109,8 @@ impl Ends {
     }
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
-    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished. With
-    /// `commits_early`, the first batches of each lane are short.
+    /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished, and so are those
+    /// that [wait for an unfinished collection](Ends::with_awaited_collections). With `commits_early`, the first batches of each lane are short.
     pub(super) fn run_lanes<'a>(
         &'a self,
         context: &'a Context,
@@ -117,6 +124,11 @@ impl Ends {
         if lanes.iter().any(is_early) {
             lanes.retain(is_early);
         }
+        let unfinished = BTreeSet::from_iter(lanes.iter().map(|lane| lane.member));
+        lanes.retain(|lane| {
+            let mut awaited = self.awaited.get(&lane.member).into_iter().flatten();
+            !awaited.any(|it| unfinished.contains(it))
+        });
         let work = PendingLanes {
             lanes: LaneQueue::new(lanes, &self.serial),
             expected: job.expected,

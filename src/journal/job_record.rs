@@ -5,6 +5,8 @@
 //! Every write replaces the whole file and is durable on return. `format.md` beside this file lists the records, and a
 //! test in `tests/project` compares that list with the declarations.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -196,6 +198,11 @@ pub(crate) struct RecordFile<'a, T> {
 }
 
 impl<T> RecordFile<'_, T> {
+    /// The path of the file, for a message.
+    pub fn path(&self) -> PathBuf {
+        self.folder.path().join(&self.name)
+    }
+
     /// Reads the record; `None` if it was never saved.
     pub fn read(&self) -> Result<Option<T>> {
         let Some(bytes) = self.folder.read_bytes(&self.name)? else {

@@ -562,6 +562,7 @@ impl CollectionCopy<'_> {
         let changes = facts.compare_stage_result()?;
         if !changes.is_empty()
             || self.rejected_keys(facts)?.len() as u64 > changes.gone
+            || self.target.has_outdated_objects()?
             || !self.describe_uncopyable_parts(job, facts)?.is_empty()
         {
             return Ok(Verdict::Incomplete);

@@ -321,8 +321,10 @@ impl CollectionCopy<'_> {
     ) -> Result<SinkFactory<'s>> {
         let shape = object_shape_in_target(made, &self.target.renames)?;
         let left_out = &self.selection.left_out;
+        let catches_up = CATCH_UP.is_in(&*self.target.folder.cached_state()?);
         Ok(SinkFactory {
             known_equal: None,
+            followed_source: self.source_to_follow(catches_up),
             target: &self.target,
             made,
             references: self.request.reshape.reference_names_after_patch(source)?,
@@ -337,6 +339,11 @@ impl CollectionCopy<'_> {
             is_edited: false,
             updated_until: None,
         })
+    }
+
+    /// Returns the client of the source if the job `follows` it, and so gets every object to which a list there refers.
+    pub fn source_to_follow(&self, follows: bool) -> Option<Arc<Client>> {
+        (follows && !self.request.subset.selects_objects()).then(|| self.source.clone())
     }
 
     /// The number of objects in the source; `None` if it has inactive tenants.

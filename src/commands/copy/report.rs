@@ -175,7 +175,8 @@ impl CollectionCopy<'_> {
     /// `notes`.
     fn replica_and_index_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
-            .max(self.target.search_verdict_with_notes(notes)?);
+            .max(self.target.search_verdict_with_notes(notes)?)
+            .max(self.target.verdict_on_outdated_objects(notes)?);
         notes.extend(self.source_assurance_recorder().unproven_read_notes()?);
         Ok(verdict.max(
             self.source_assurance_recorder()
@@ -335,7 +336,11 @@ impl CollectionCopy<'_> {
         if facts.is_alias_switched() == Some(false) {
             let changes = facts.compare_stage_result()?;
             let remedy = match changes.removed + changes.deleted_tenants {
-                _ if !self.target.has_passed_search_check()? => "copy to a new collection",
+                _ if !self.target.has_passed_search_check()?
+                    || self.target.has_outdated_objects()? =>
+                {
+                    "copy to a new collection"
+                }
                 _ if !self.describe_uncopyable_parts(job, facts)?.is_empty() => {
                     "check what was left out, then copy again or switch the alias yourself"
                 }

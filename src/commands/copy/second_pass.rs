@@ -71,10 +71,14 @@ impl<'a> CollectionCopy<'a> {
         let path = self.unwritten_keys_file_path()?;
         let rejected = self.rejected_keys(facts)?;
         let rules = self.target.rules;
-        let sinks = self.build_sink_factory(
+        let mut sinks = self.build_sink_factory(
             &self.source_definition,
             &facts.result_of_create_stage()?.definition,
         )?;
+        if self.request.sync.is_some() {
+            // The stage `Sync` brings the targets that the standbys lack, and then copies the rejected objects again.
+            sinks.followed_source = self.source_to_follow(true);
+        }
 
         let left = path.exists().then(|| Versions::open(&path).map(Arc::new));
         let left = left.transpose()?;

@@ -324,6 +324,7 @@ impl Verb for Copy<'_> {
                 .expecting(expected)
                 .with_vectorizer(self.receiver.targets().any(|it| it.has_vectorizer()))
                 .with_serial_collections(self.receiver.announce_serial_collections()?)
+                .with_awaited_collections(self.receiver.awaited_collections())
                 .with_distant_sink(is_far, SourceMemoryNeeds::PAGES));
         }
         sync::sync_referenced_standbys(&self.receiver.members).await?;

@@ -12,7 +12,6 @@ use crate::commands::live::tenants::undo;
 use crate::commands::receiver::aliases::switch::AliasSwitch;
 use crate::commands::receiver::stage::{Stage, TargetFacts};
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
-use crate::commands::receiver::writing::references::warn_of_outdated_indexes;
 use crate::commands::receiver::{Target, TargetRules};
 use crate::commands::recorded::RecordedJob;
 use crate::commands::recorded::notes::CATCH_UP;
@@ -168,6 +167,17 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         [Pass::Objects].into_iter().chain(second).collect()
     }
 
+    /// For each collection, the others whose objects must be written before its own.
+    pub fn awaited_collections(&self) -> BTreeMap<Member, Vec<Member>> {
+        let awaited_by = |target: &Target<'_>| {
+            let referred = &target.early_references.collections;
+            let awaited = self.targets().filter(|it| referred.contains(&it.name));
+            Vec::from_iter(awaited.map(|it| it.member))
+        };
+        let all = self.targets().map(|it| (it.member, awaited_by(it)));
+        all.collect()
+    }
+
     /// The collections of the job that refer to the collection `member`, directly or through others.
     pub fn transitively_referring_collections(&self, member: Member) -> Vec<Member> {
         let mut references = Vec::new();
@@ -251,7 +261,6 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         job: &Job,
         facts: &'s mut [M::Facts],
     ) -> Result<Vec<(&'s M, &'s mut M::Facts)>> {
-        self.warn_of_new_outdated_indexes();
         if stage > Stage::Create && !self.knows_tenants.load(Ordering::Relaxed) {
             Box::pin(self.load_needed_inactive_tenants(job, facts)).await?;
         }
@@ -400,20 +409,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         .await
     }
 
-    /// Warns of the objects whose indexes an append has outdated since the last call. Their number is not stored, so call
-    /// this before each stage and at every end of an attempt.
-    fn warn_of_new_outdated_indexes(&self) {
-        for member in self.members.iter().filter(|it| !it.has_scratch_target()) {
-            let target = member.target();
-            let count = target.indexing.outdated_objects.swap(0, Ordering::Relaxed);
-            warn_of_outdated_indexes(self.session, &target.name, count, target.is_resumed);
-        }
-    }
-
     /// Combines the verdicts and notes of the [finished](Receiver::finished) collections into the result of the job.
     /// The worst verdict counts.
     pub fn summarize_finished_collections(&self, tally: Tally) -> Summary {
-        self.warn_of_new_outdated_indexes();
         let mut verdict = Verdict::Complete;
         let mut notes = Vec::new();
         for one in &*self.finished.lock() {
@@ -435,7 +433,6 @@ impl<'a, M: Supplier> Receiver<'a, M> {
     /// undoes the temporary changes to those that it merges into. A failure here is only a warning, because the API key
     /// may be allowed to create a collection and not to delete it.
     pub async fn clean_up_after_failure(&self, error: &Error) {
-        self.warn_of_new_outdated_indexes();
         if error.kind() != Kind::Locked
             && let Err(failed) = self.deactivate_borrowed_tenants().await
         {

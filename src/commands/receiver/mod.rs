@@ -132,6 +132,7 @@ pub(super) use target_setup::life_cycle::{
 };
 pub(super) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
 pub(super) use writing::direct_batch::{IncompleteObjects, write_page_with_retries};
+use writing::early_references::EarlyReferences;
 pub(super) use writing::first_pass::FirstPassSink;
 pub(super) use writing::second_pass::{FirstPassOutcome, SecondPassMember, build_source_and_sink};
 pub(super) use writing::sinks::SinkFactory;
@@ -339,6 +340,7 @@ pub(super) struct Target<'a> {
     /// The inactive tenants of each other collection that the target refers to. The job activates these too, because
     /// the server accepts a reference only while the tenant is active in both collections.
     pub referred: Vec<Arc<InactiveTenants>>,
+    early_references: EarlyReferences,
     pub indexing: IndexingState,
     last_writes: Arc<LastWrites>,
     /// The Weaviate version of the target's server.

@@ -183,6 +183,7 @@ impl CollectionRestore<'_> {
         Ok(SinkFactory {
             target,
             known_equal: knows_equal.then_some(equal),
+            followed_source: None,
             made: &facts.result_of_create_stage()?.definition,
             references: target.definition.reference_names()?,
             requirements: Requirements::default(),

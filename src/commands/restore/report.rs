@@ -125,7 +125,14 @@ impl CollectionRestore<'_> {
         notes.extend(self.advice_on_differences(facts)?);
         verdict = verdict.max(self.verdict_on_alias_switch(facts, notes)?);
 
+        // A drill judges the archive, and no application queries its target.
+        let of_filters = if self.has_scratch_target() {
+            Verdict::Complete
+        } else {
+            self.target.verdict_on_outdated_objects(notes)?
+        };
         let overall = verdict
+            .max(of_filters)
             .max(self.verdict_on_flaws_of_archive(notes))
             .max(self.request.verdict_on_stand_in(notes))
             .max(self.verdict_on_inactive_tenants(group, notes)?)

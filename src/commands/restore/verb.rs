@@ -359,6 +359,7 @@ impl Verb for Restore<'_> {
             },
         );
         let ends = ends.with_serial_collections(self.receiver.announce_serial_collections()?);
+        let ends = ends.with_awaited_collections(self.receiver.awaited_collections());
         let ends = ends.with_vectorizer(self.receiver.targets().any(|it| it.has_vectorizer()));
         Ok(ends.expecting(Some(expected)).with_lanes(of_shares))
     }

@@ -31,10 +31,18 @@ pub(super) struct AppendRule {
     without_duplicates: HashSet<String>,
 }
 
+impl Definition {
+    /// True if the collection has one of the indexes that the server does not update when it appends a reference.
+    pub(crate) fn indexes_null_states_or_times(&self) -> Result<bool> {
+        let value = self.value()?;
+        let indexes = &value["invertedIndexConfig"];
+        Ok(indexes["indexNullState"] == true || indexes["indexTimestamps"] == true)
+    }
+}
+
 impl AppendRule {
     pub fn of(definition: &Definition, server: Release) -> Result<Self> {
         let value = definition.value()?;
-        let indexes = &value["invertedIndexConfig"];
         let properties = value["properties"].as_array().into_iter().flatten();
         let without_duplicates = properties
             .filter(|property| property["disableDuplicatedReferences"] == true)
@@ -42,8 +50,7 @@ impl AppendRule {
         let has_replicas = value["replicationConfig"]["factor"].as_u64() > Some(1);
         Ok(AppendRule {
             splits_replicas: has_replicas && !Capability::SharedAppendTime.is_in(server),
-            outdates_indexes: indexes["indexNullState"] == true
-                || indexes["indexTimestamps"] == true,
+            outdates_indexes: definition.indexes_null_states_or_times()?,
             looks_up_ends: definition.has_tenants()?,
             without_duplicates: without_duplicates.collect(),
         })

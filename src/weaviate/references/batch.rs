@@ -49,6 +49,8 @@ pub(super) struct ObjectWriteProgress {
     pub is_doubted: bool,
     /// True if the job has stopped writing its references. Other faults concern only a part of them.
     pub is_given_up: bool,
+    /// True if the server had all its lists before this run sent any.
+    pub is_found_complete: bool,
     /// True if the server may still be appending references to it.
     pub has_lost_append: bool,
     /// True if it has got a list by an append that the server's indexes of null states and times do not follow.
@@ -74,6 +76,7 @@ impl ObjectWriteProgress {
             centroids: CentroidState::Due,
             is_doubted: false,
             is_given_up: false,
+            is_found_complete: false,
             has_lost_append: false,
             has_outdated_indexes: false,
             awaits_reindexing: false,

@@ -121,6 +121,7 @@ impl ReferenceSink {
             found.map(|at| object.links.matches_stored(&shown[at]))
         };
         if is_shown(shown) == Ok(true) {
+            object.is_found_complete = object.state == ReferenceWriteState::Unseen;
             object.state = ReferenceWriteState::Settled;
             return Ok(());
         }

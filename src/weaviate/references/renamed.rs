@@ -56,6 +56,10 @@ impl Visit for RenamingVisit<'_> {
         self.1.property(name, json)
     }
 
+    fn misfit(&mut self, name: &str, json: &str, reason: &str) -> Result<()> {
+        self.1.misfit(name, json, reason)
+    }
+
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<()> {
         self.1.vector(name, vector)
     }

@@ -30,6 +30,7 @@ use crate::weaviate::references::batch::{
     CentroidState, ObjectWriteProgress, ReferenceBatch, ReferenceWriteState,
 };
 use crate::weaviate::references::calls::ReferenceWriteOutcome;
+use crate::weaviate::references::dead_lists::{DeadListJudge, DeadListWay};
 use crate::weaviate::references::links::{ReferenceCollector, ReferenceProperties};
 use crate::weaviate::write::lookout::ConcurrentWriteLookout;
 
@@ -73,6 +74,8 @@ pub struct ReferenceSink {
     pub(super) reindexer: Option<Arc<Reindexer>>,
     /// True if an earlier run worked on the same objects.
     is_resumed: bool,
+    /// True if objects were written together with their references, unless the server refused that.
+    may_be_complete: bool,
     /// True to keep references that were not written by an earlier job.
     pub(super) keeps_others: bool,
     /// True to report an object whose list has a missing target, and not to append that list.
@@ -83,8 +86,10 @@ pub struct ReferenceSink {
     pub(super) portion: Mutex<Portion>,
     /// The number of objects whose references were written so far.
     pub(super) written: AtomicU64,
-    /// The number of finished objects whose indexes an append has outdated.
-    outdated: Arc<AtomicU64>,
+    /// Decides about lists with a missing target; set only if an append outdates indexes.
+    pub(super) judge: Option<Box<dyn DeadListJudge>>,
+    /// True once the judge has recorded an object ahead of its append.
+    pub(super) has_announced_append: AtomicBool,
     /// True once a wait for a lost append has compared two reads.
     pub(super) has_paused: AtomicBool,
     /// Cancelled to end a wait for a lost append.
@@ -116,12 +121,14 @@ impl ReferenceSink {
             are_new: false,
             reindexer: None,
             is_resumed: false,
+            may_be_complete: false,
             keeps_others: false,
             postpones_dangling: false,
             may_be_cluster: OnceCell::new(),
             portion: Mutex::default(),
             written: AtomicU64::new(0),
-            outdated: Arc::default(),
+            judge: None,
+            has_announced_append: AtomicBool::new(false),
             has_paused: AtomicBool::new(false),
             stop: CancellationToken::new(),
             watch: None,
@@ -145,6 +152,15 @@ impl ReferenceSink {
     pub fn after_an_earlier_run(self) -> Self {
         ReferenceSink {
             is_resumed: true,
+            ..self
+        }
+    }
+
+    /// Tells the sink that most objects were written together with their references. It then reads the objects first,
+    /// and leaves those alone that have their lists.
+    pub(crate) fn skipping_complete_objects(self) -> Self {
+        ReferenceSink {
+            may_be_complete: true,
             ..self
         }
     }
@@ -180,13 +196,12 @@ impl ReferenceSink {
         ReferenceSink { on_written, ..self }
     }
 
-    /// Makes the sink add to `count` each object that has got a list with a missing target, if the collection has
-    /// indexes that an append outdates.
-    pub(crate) fn counting_outdated_indexes_in(self, count: Arc<AtomicU64>) -> Self {
-        ReferenceSink {
-            outdated: count,
-            ..self
+    /// Lets `judge` decide about the lists with a missing target, if the collection has indexes that an append outdates.
+    pub(crate) fn with_dead_list_judge(mut self, judge: impl DeadListJudge + 'static) -> Self {
+        if self.append_rule.outdates_indexes {
+            self.judge = Some(Box::new(judge));
         }
+        self
     }
 
     /// Makes a wait for a lost append fail once `stop` is cancelled, unless that append seems to be finished.
@@ -204,7 +219,8 @@ impl ReferenceSink {
     }
 
     async fn write(&self, batch: &mut ReferenceBatch) -> Result<()> {
-        if self.keeps_others {
+        // An interrupted batch may have stored a list that is not indexed, or whose append is not recorded.
+        if self.keeps_others || self.may_be_complete && !batch.is_repeated {
             batch.require_read_before_write();
             self.verify_by_reading_back(&mut batch.objects).await?;
         }
@@ -352,11 +368,24 @@ impl ReferenceSink {
             let replaced = self
                 .client
                 .replace_references(&self.name, &object.links.key, list);
-            let answer = match replaced.await? {
-                ReferenceWriteOutcome::Dangling if self.postpones_dangling => {
-                    object.give_up(POSTPONED_REASON);
-                    return Ok(());
+            let mut answer = replaced.await?;
+            if answer == ReferenceWriteOutcome::Dangling {
+                match self.choose_way_for_dead_list(object, next).await? {
+                    DeadListWay::Append => {}
+                    DeadListWay::Postpone => {
+                        object.give_up(POSTPONED_REASON);
+                        return Ok(());
+                    }
+                    DeadListWay::LeaveOut(missing) => {
+                        if must_skip(lookout, &object.links.key).await? {
+                            object.give_up(OBJECT_REWRITTEN_REASON);
+                            return Ok(());
+                        }
+                        answer = Box::pin(self.replace_without(object, next, &missing)).await?;
+                    }
                 }
+            }
+            let answer = match answer {
                 ReferenceWriteOutcome::Dangling if self.has_slow_lookups().await => {
                     let Some(mut has_lost_append) = queue.next_turn().await else {
                         // The object stays open, and continues after the wait for that append.
@@ -407,6 +436,23 @@ impl ReferenceSink {
         object.state = ReferenceWriteState::Unproven;
         self.written.fetch_add(1, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Chooses how to write the list at position `at` of an object, in which the server has missed a target.
+    async fn choose_way_for_dead_list(
+        &self,
+        object: &ObjectWriteProgress,
+        at: usize,
+    ) -> Result<DeadListWay> {
+        if self.postpones_dangling {
+            return Ok(DeadListWay::Postpone);
+        }
+        let Some(judge) = &self.judge else {
+            return Ok(DeadListWay::Append);
+        };
+        let links = &object.links;
+        let way = judge.choose_way(&links.key.tenant, &links.lists[at].targets);
+        way.await
     }
 
     /// True if the server accepts the references of another object, so that the failing object is the cause itself.
@@ -508,16 +554,14 @@ impl Sink for ReferenceSink {
         if written.is_err() {
             self.identity.distrust();
         }
+        self.record_outdated_objects(batch)?;
         self.client.explain_read_only(&self.name, written).await?;
         if let Some(on_written) = &self.on_written {
             let whole = batch.objects.iter().filter(|it| it.links.faults.is_empty());
-            let keys = whole.map(|it| it.links.key.clone()).collect();
+            let written = whole.filter(|it| !(self.may_be_complete && it.is_found_complete));
+            let keys = written.map(|it| it.links.key.clone()).collect();
             on_written(keys).await?;
         }
-
-        let outdated = batch.objects.iter().filter(|it| it.has_outdated_indexes);
-        self.outdated
-            .fetch_add(outdated.count() as u64, Ordering::Relaxed);
         Ok(batch.to_outcome())
     }
 

@@ -222,6 +222,7 @@ async fn catch_up_and_cut_over(
     let mut is_incomplete = false;
     for passes in &rounds.members {
         is_incomplete |= !passes.member.target.has_passed_search_check()?;
+        is_incomplete |= passes.member.target.has_outdated_objects()?;
         is_incomplete |= passes.is_stuck
             || passes.left.differing_object_count() > 0
             || !passes
@@ -397,6 +398,11 @@ async fn check_and_prepare_targets(
     }
     if !results.iter().all(CutOver::is_complete) {
         return Ok(Verdict::Incomplete);
+    }
+    for CatchUp { member, .. } in &rounds.members {
+        if switches && member.target.has_outdated_objects()? {
+            return Ok(Verdict::Incomplete);
+        }
     }
     for passes in &rounds.members {
         let member = passes.member;

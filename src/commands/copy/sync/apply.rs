@@ -331,6 +331,9 @@ impl<'a> StandbyUpdater<'a> {
         if target.search_verdict_with_notes(&mut Vec::new())? != Verdict::Complete {
             lacks.push("has failed the search check".to_owned());
         }
+        if target.has_outdated_objects()? {
+            lacks.push("has dead references that make its filters wrong".to_owned());
+        }
         let unsynced =
             BTreeSet::from_iter(self.standby.tenants_where(|tenant| match tenant.treatment {
                 Treatment::Skip | Treatment::Hidden => true,

@@ -108,6 +108,11 @@ impl ConflictSink {
         }
     }
 
+    /// Tells the sink that another one has stored objects of the job.
+    pub fn note_stored_by_other_sink(&self) {
+        self.sink.note_stored_by_other_sink();
+    }
+
     /// Makes the sink add the keys of all objects that were not rejected to the file `stored`.
     pub fn recording_accepted_keys_in(self, stored: Versions) -> Self {
         let stored = Some(stored);

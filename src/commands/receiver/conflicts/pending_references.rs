@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::between_passes::ChangedObjectsLookout;
 use crate::commands::live::handle::CollectionHandle;
@@ -21,7 +20,8 @@ use crate::commands::live::tenants::scope::TenantScope;
 use crate::commands::receiver::conflicts::content_hashes::{ContentHasher, HashedContent};
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
 use crate::commands::receiver::writing::direct_batch::write_page_with_retries;
-use crate::commands::receiver::writing::references::warn_of_outdated_indexes;
+use crate::commands::receiver::writing::missing_targets::MissingTargetJudge;
+use crate::commands::receiver::writing::outdated_objects::describe_outdated_objects;
 use crate::commands::session::Session;
 use crate::commands::session::server::Server;
 use crate::count::counted;
@@ -183,17 +183,25 @@ async fn add_references_if_unchanged(
     };
     let lookout = Arc::new(ChangedObjectsLookout { existing, ours });
     let sink = ReferenceSink::new(client.clone(), &live.definition, Renames::default(), guard)?;
-    let outdated = Arc::new(AtomicU64::new(0));
+    let judge = MissingTargetJudge {
+        client: client.clone(),
+        policy: live.policy.clone(),
+        folder: folder.clone(),
+        name: live.name.clone(),
+        followed_source: None,
+    };
     let sink = sink
         .with_overwrite_guard(Box::new(move |_| Ok(lookout.clone())))
         .with_reindexer(reindexer)
-        .counting_outdated_indexes_in(outdated.clone())
+        .with_dead_list_judge(judge)
         .stopping_at(live.policy.stop.clone());
 
     let scope = TenantScope::new(&live.policy, folder, client, &live.name);
     let work = Box::pin(write_page_with_retries(&live.policy, &sink, &page));
     let incomplete = scope.with_tenants_active(&tenants, work).await?;
-    warn_of_outdated_indexes(session, &live.name, outdated.load(Ordering::Relaxed), true);
+    if let Some(outdated) = describe_outdated_objects(folder, &live.name)? {
+        session.warn(&outdated);
+    }
     Ok(incomplete.len())
 }
 

@@ -5,7 +5,6 @@
 //! have happened, and so whether the job must search for its objects. The searches and repairs are in `searchable`.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use crate::commands::compare::verify::stage;
@@ -30,8 +29,6 @@ const HAS_DAMAGED_GRAPHS: Note<bool> = Note::named("damaged graphs");
 pub(in crate::commands) struct IndexingState {
     /// Records the writes whose outcome is unknown, and has their objects indexed again.
     pub reindexer: Arc<Reindexer>,
-    /// The number of objects whose indexes an append of references has outdated, and of which nobody was warned yet.
-    pub outdated_objects: Arc<AtomicU64>,
     /// The objects whose writes an earlier attempt has left unfinished, until this attempt writes them again.
     pub interrupted: Mutex<BTreeSet<Key>>,
     /// The server's uptime before the first write, by which a later restart is detected. Set only if the job has a rate
@@ -66,7 +63,6 @@ impl IndexingState {
         Ok(IndexingState {
             interrupted: Mutex::new(BTreeSet::from_iter(reindexer.keys_needing_repair())),
             reindexer,
-            outdated_objects: Arc::default(),
             uptime: OnceLock::new(),
             recent: Mutex::default(),
             early: Mutex::default(),

@@ -106,6 +106,8 @@ impl Target<'_> {
             )?);
         }
         let sink = TrainingSink::new(sink, early);
-        Ok(ActivatingSink::new(sink, &self.inactive, &[]))
+        let mut referred = self.referred.clone();
+        referred.retain(|it| self.early_references.collections.contains(&it.name));
+        Ok(ActivatingSink::new(sink, &self.inactive, &referred))
     }
 }

@@ -26,6 +26,7 @@ use crate::commands::receiver::target_setup::created_collection::{
     CreatedCollection, Ownership, delete_created_collections,
 };
 use crate::commands::receiver::target_setup::interrupted_writes::complete_interrupted_writes;
+use crate::commands::receiver::writing::early_references::EarlyReferences;
 use crate::commands::receiver::{LastWrites, Target, TargetPlan};
 use crate::commands::recorded::RecordedJob;
 use crate::commands::recorded::notes::{
@@ -277,6 +278,10 @@ impl<'a> Target<'a> {
                 }
             }
         }
+        let early = EarlyReferences::of_each(&all)?;
+        for (target, early) in all.iter_mut().zip(early) {
+            target.early_references = early;
+        }
         Ok(all)
     }
 
@@ -304,6 +309,7 @@ impl<'a> Target<'a> {
                 own,
             )?,
             referred: Vec::new(),
+            early_references: EarlyReferences::default(),
             last_writes: LastWrites::new(folder, plan.member),
             indexing: IndexingState::open(client, folder, &definition)?,
             client: client.clone(),

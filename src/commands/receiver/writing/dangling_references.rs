@@ -96,6 +96,10 @@ impl<'a> DanglingReferenceFinder<'a> {
         else {
             return Ok(false);
         };
+        // Only collections with tenants refuse dangling references.
+        if key.tenant == Tenant::NONE {
+            return Ok(false);
+        }
         for beacon in lacking {
             match self
                 .is_referenced_object_missing(&key.tenant, &beacon)
@@ -109,9 +113,9 @@ impl<'a> DanglingReferenceFinder<'a> {
         Ok(true)
     }
 
-    /// True if it is certain that the object that `beacon` points to does not exist. Always false if the referring
-    /// object has no `tenant`, because only collections with tenants refuse dangling references.
-    async fn is_referenced_object_missing(
+    /// True if it is certain that the object that `beacon` points to does not exist. `tenant` is that of the referring
+    /// object.
+    pub(super) async fn is_referenced_object_missing(
         &mut self,
         tenant: &Tenant,
         beacon: &str,
@@ -120,9 +124,6 @@ impl<'a> DanglingReferenceFinder<'a> {
             let name = CollectionName::parse(self.renames.name(parsed.collection?)).ok()?;
             Some((name, ObjectId::parse(parsed.id).ok()?))
         });
-        if *tenant == Tenant::NONE {
-            return Ok(false);
-        }
         let Some((name, id)) = target else {
             return Ok(false);
         };

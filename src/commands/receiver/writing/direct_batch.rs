@@ -36,8 +36,17 @@ pub(in crate::commands) struct StoredBatch {
 impl SinkFactory<'_> {
     /// Builds a sink that writes each object together with its references, or not at all.
     pub fn object_sink_with_references(&self) -> Result<CollectionSink> {
+        self.object_sink_with_references_in(&self.made.reference_names()?)
+    }
+
+    /// Builds a sink that writes each object together with the references in these `properties`, or not at all. It leaves
+    /// out the other references.
+    pub(super) fn object_sink_with_references_in(
+        &self,
+        properties: &BTreeSet<String>,
+    ) -> Result<CollectionSink> {
         let renaming = ReferenceRenamer::new(self.made, self.target.renames.clone())?;
-        let omitted = &self.references - &self.made.reference_names()?;
+        let omitted = &(&self.references | &self.made.reference_names()?) - properties;
         let sink = self.sink_omitting_given_properties(omitted)?;
         Ok(sink.with_references(renaming))
     }

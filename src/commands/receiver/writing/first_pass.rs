@@ -4,6 +4,9 @@
 //! A batch is encoded before the look, and sent unchanged if the look finds nothing. The server has no conditional
 //! write, so a write between the look and the end of the batch is lost. `foreign_objects` decides who has written an
 //! object. A merge does not look here, because `conflicts` reads its existing objects.
+//!
+//! If the target has early references, `linked_objects` writes the objects that have some, right after the look. The
+//! batch is then encoded without those that the server has stored.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -14,6 +17,9 @@ use crate::commands::live::identity::IdentityGuard;
 use crate::commands::receiver::conflicts::ConflictSink;
 use crate::commands::receiver::conflicts::decision::PassScope;
 use crate::commands::receiver::writing::foreign_objects::{ForeignObject, ForeignObjects};
+use crate::commands::receiver::writing::linked_objects::{
+    LinkedBatch, LinkedObjectWriter, LinkedObjects,
+};
 use crate::commands::receiver::writing::sinks::SinkFactory;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Lane, Receipt, TenantTally};
@@ -26,12 +32,16 @@ use crate::weaviate::{ExistenceCheck, Recognise};
 pub(in crate::commands) struct FirstPassSink {
     sink: ConflictSink,
     look: Option<Look>,
+    /// `None` if the first pass writes no references.
+    linker: Option<LinkedObjectWriter>,
+    /// True if receipts count the objects of each tenant.
+    counts_tenants: bool,
     on_unwritten: Option<Arc<OnUnwritten>>,
 }
 
 impl SinkFactory<'_> {
-    /// Builds the sink of the first pass, which writes objects without their references. `expected` is the number of
-    /// objects; with `None`, the sink counts those of each tenant. With `has_second_pass`, the sink leaves the existing
+    /// Builds the sink of the first pass, which writes objects with only their early references. `expected` is the number
+    /// of objects; with `None`, the sink counts those of each tenant. With `has_second_pass`, the sink leaves the existing
     /// objects that may be overwritten to the second pass, which has their references.
     pub fn first_pass_sink(
         &self,
@@ -56,10 +66,14 @@ impl SinkFactory<'_> {
             live: self.target.collection_handle(self.made),
             guard: self.target.guard.clone(),
             foreign,
-            counts_tenants: sink.is_counting_tenants(),
         });
-        let sink = ConflictSink::new(sink, self.conflict_resolver_if_merging(scope)?);
-        Ok(FirstPassSink::new(sink, look))
+        Ok(FirstPassSink {
+            counts_tenants: sink.is_counting_tenants(),
+            sink: ConflictSink::new(sink, self.conflict_resolver_if_merging(scope)?),
+            look,
+            linker: self.linked_object_writer()?,
+            on_unwritten: None,
+        })
     }
 }
 
@@ -71,33 +85,27 @@ pub(super) struct Look {
     pub live: CollectionHandle,
     pub guard: Arc<IdentityGuard>,
     pub foreign: ForeignObjects,
-    /// True if receipts count the objects of each tenant.
-    pub counts_tenants: bool,
 }
 
 /// A batch of a [`FirstPassSink`]. A retry continues with the step that has failed.
 pub(in crate::commands) struct FirstPassBatch {
     lane: Lane,
-    /// Empty if the sink does not look.
+    /// Empty if the sink neither looks nor writes references.
     pages: Vec<Page>,
     sent: <ConflictSink as Sink>::Batch,
     /// `None` until the look has begun.
     check: Option<ExistenceCheck>,
     /// `None` until the look has ended.
     foreign: Option<BTreeMap<Key, ForeignObject>>,
-    /// The result of `sent`, once that is written.
+    /// `None` until the write of the objects with early references has begun.
+    linking: Option<LinkedBatch>,
+    /// `None` until that write has ended.
+    linked: Option<LinkedObjects>,
+    /// The result of the batch without its foreign objects, once that is written.
     applied: Option<Applied>,
 }
 
 impl FirstPassSink {
-    pub(super) fn new(sink: ConflictSink, look: Option<Look>) -> Self {
-        FirstPassSink {
-            sink,
-            look,
-            on_unwritten: None,
-        }
-    }
-
     /// Announces how many objects the source has for these tenants, which a merge needs to know.
     pub fn expect_objects(&self, counts: impl IntoIterator<Item = (Tenant, u64)>) {
         self.sink.expect_objects(counts);
@@ -119,8 +127,8 @@ impl FirstPassSink {
         let of_merge = on_left.clone();
         FirstPassSink {
             sink: (self.sink).with_unwritten_keys_callback(move |keys| of_merge(keys)),
-            look: self.look,
             on_unwritten: Some(on_left),
+            ..self
         }
     }
 
@@ -134,19 +142,91 @@ impl FirstPassSink {
         let foreign = foreign.inspect_err(|_| look.guard.distrust())?;
         look.foreign.record_before_write(&batch.pages, &foreign)?;
 
-        if !foreign.is_empty() {
-            batch.sent = self.sink.begin(&batch.lane);
-            for page in &batch.pages {
-                // The keys stay in the page, so that the later checks cover the kept objects too.
-                let own = Page {
-                    objects: page.only(|key| !foreign.contains_key(key)).objects,
-                    ..page.clone()
-                };
-                self.sink.append(&mut batch.sent, &own)?;
-            }
+        if !foreign.is_empty() && self.linker.is_none() {
+            batch.sent = self.encode_without(batch, |key| foreign.contains_key(key))?;
         }
         batch.foreign = Some(foreign);
         Ok(())
+    }
+
+    /// Encodes the objects of a batch without their references, except those for which `is_left_out` is true.
+    fn encode_without(
+        &self,
+        batch: &FirstPassBatch,
+        is_left_out: impl Fn(&Key) -> bool,
+    ) -> Result<<ConflictSink as Sink>::Batch> {
+        let mut request = self.sink.begin(&batch.lane);
+        for page in &batch.pages {
+            // The keys stay in the page, so that the later checks cover the other objects too.
+            let rest = Page {
+                objects: page.only(|key| !is_left_out(key)).objects,
+                ..page.clone()
+            };
+            self.sink.append(&mut request, &rest)?;
+        }
+        Ok(request)
+    }
+
+    /// Writes the objects of a batch that have early references, and takes the stored ones out of its request.
+    async fn write_linked_objects(
+        &self,
+        linker: &LinkedObjectWriter,
+        batch: &mut FirstPassBatch,
+    ) -> Result<()> {
+        let foreign = &batch.foreign;
+        let is_own = |key: &Key| foreign.as_ref().is_none_or(|it| !it.contains_key(key));
+        let linking = match batch.linking.take() {
+            Some(linking) => linking,
+            None => linker.prepare(&batch.lane, &batch.pages, is_own)?,
+        };
+        let linked = linker.write(batch.linking.insert(linking)).await?;
+        if !linked.keys.is_empty() {
+            self.sink.note_stored_by_other_sink();
+        }
+        batch.sent = self.encode_without(batch, |key| !is_own(key) || linked.keys.contains(key))?;
+        batch.linked = Some(linked);
+        Ok(())
+    }
+
+    /// Writes the objects of a batch that are not foreign.
+    async fn write_own_objects(&self, batch: &mut FirstPassBatch) -> Result<Applied> {
+        if let Some(linker) = &self.linker
+            && batch.linked.is_none()
+        {
+            erased(self.write_linked_objects(linker, batch)).await?;
+        }
+        let mut applied = self.sink.apply(&mut batch.sent).await?;
+
+        if let Some(linked) = batch.linked.as_ref().filter(|it| !it.keys.is_empty()) {
+            let receipt = &mut applied.receipt;
+            let keys = || batch.pages.iter().flat_map(|page| &page.keys);
+            let stored = Vec::from_iter(keys().filter(|key| linked.keys.contains(*key)));
+            self.count_unsent(receipt, &stored);
+            receipt.bytes += linked.bytes;
+            receipt.span = keys().next().cloned().zip(keys().next_back().cloned());
+        }
+        Ok(applied)
+    }
+
+    /// Adds the objects that were left out of a batch's request to its receipt, as accepted ones.
+    fn count_unsent(&self, receipt: &mut Receipt, unsent: &[&Key]) {
+        receipt.count += unsent.len() as u32;
+        receipt.accepted += unsent.len() as u32;
+        if !self.counts_tenants {
+            return;
+        }
+        for key in unsent {
+            let tallies = &mut receipt.tenants;
+            match tallies.iter_mut().find(|it| it.tenant == key.tenant) {
+                Some(tally) => tally.count += 1,
+                None => tallies.push(TenantTally {
+                    tenant: key.tenant.clone(),
+                    count: 1,
+                    digest: [0; 32],
+                    vectors: None,
+                }),
+            }
+        }
     }
 
     async fn look_and_write(&self, look: &Look, batch: &mut FirstPassBatch) -> Result<Applied> {
@@ -154,7 +234,7 @@ impl FirstPassSink {
             erased(self.leave_out_foreign_objects(look, batch)).await?;
         }
         if batch.applied.is_none() {
-            batch.applied = Some(self.sink.apply(&mut batch.sent).await?);
+            batch.applied = Some(self.write_own_objects(batch).await?);
         }
         let (Some(foreign), Some(applied)) = (&batch.foreign, &batch.applied) else {
             return Err(Error::new(Kind::Failed, "a batch was not prepared"));
@@ -172,7 +252,7 @@ impl FirstPassSink {
         }
 
         let mut applied = applied.clone();
-        look.count_unsent(&mut applied.receipt, &unsent);
+        self.count_unsent(&mut applied.receipt, &unsent);
         count_foreign_objects(&mut applied, foreign);
         if !applied.left.is_empty()
             && let Some(on_left) = &self.on_unwritten
@@ -203,27 +283,6 @@ impl Look {
             .run_concurrently_if_high_latency(identity, look)
             .await?;
         self.foreign.among_found(pages, check.found_keys()).await
-    }
-
-    /// Adds the objects that were left out of a batch's request to its receipt, as accepted ones.
-    fn count_unsent(&self, receipt: &mut Receipt, unsent: &[&Key]) {
-        receipt.count += unsent.len() as u32;
-        receipt.accepted += unsent.len() as u32;
-        if !self.counts_tenants {
-            return;
-        }
-        for key in unsent {
-            let tallies = &mut receipt.tenants;
-            match tallies.iter_mut().find(|it| it.tenant == key.tenant) {
-                Some(tally) => tally.count += 1,
-                None => tallies.push(TenantTally {
-                    tenant: key.tenant.clone(),
-                    count: 1,
-                    digest: [0; 32],
-                    vectors: None,
-                }),
-            }
-        }
     }
 }
 
@@ -274,13 +333,18 @@ impl Sink for FirstPassSink {
             sent: self.sink.begin(lane),
             check: None,
             foreign: None,
+            linking: None,
+            linked: None,
             applied: None,
         }
     }
 
     fn append(&self, batch: &mut FirstPassBatch, page: &Page) -> Result<Appetite> {
-        if self.look.is_some() {
+        if self.look.is_some() || self.linker.is_some() {
             batch.pages.push(page.clone());
+        }
+        if self.linker.is_some() {
+            return Ok(Appetite::Full);
         }
         self.sink.append(&mut batch.sent, page)
     }
@@ -288,13 +352,14 @@ impl Sink for FirstPassSink {
     async fn apply(&self, batch: &mut FirstPassBatch) -> Result<Applied> {
         match &self.look {
             Some(look) => erased(self.look_and_write(look, batch)).await,
-            None => erased(self.sink.apply(&mut batch.sent)).await,
+            None => erased(self.write_own_objects(batch)).await,
         }
     }
 
     fn done(batch: &FirstPassBatch) -> usize {
         let answered = batch.check.as_ref().map(ExistenceCheck::answered_count);
-        answered.unwrap_or(0) + ConflictSink::done(&batch.sent)
+        let linked = batch.linking.as_ref().map(LinkedBatch::done);
+        answered.unwrap_or(0) + linked.unwrap_or(0) + ConflictSink::done(&batch.sent)
     }
 
     fn barrier(&self) -> Result<()> {

@@ -1,5 +1,4 @@
-//! Tells whether a target has cross-references, and warns of existing objects that a merge has kept without theirs, and
-//! of objects whose references could only be appended.
+//! Tells whether a target has cross-references, and warns of existing objects that a merge has kept without theirs.
 //!
 //! A job writes objects first and references later. So an object without its references was either written by a job
 //! that was not finished, or by an application on purpose. Nothing tells the two apart, so a merge that keeps such an
@@ -11,32 +10,10 @@
 use crate::commands::listing::versions::Versions;
 use crate::commands::receiver::Target;
 use crate::commands::receiver::target_setup::creation::PreparedCollection;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::printed::PrintedCommand;
-
-/// Warns that `count` objects of a collection that indexes null states or times have got a list with a missing target.
-/// Such a list can only be appended, and indexing the object again does not correct every answer. With `is_resumed`, an
-/// earlier attempt may have written more of them.
-pub(in crate::commands::receiver) fn warn_of_outdated_indexes(
-    session: &Session,
-    name: &CollectionName,
-    count: u64,
-    is_resumed: bool,
-) {
-    if count > 0 {
-        let at_least = if is_resumed { "at least " } else { "" };
-        let objects = counted(count, "object");
-        session.warn(&format!(
-            "{at_least}{objects} of `{name}` with a reference to a missing object: the server \
-             keeps outdated null states or times for such objects, so aggregations with a filter \
-             can be wrong, and without a vector also filters and a time to live; to avoid that, \
-             restore the referred collection first"
-        ));
-    }
-}
 
 impl Target<'_> {
     /// True if the target's schema has a property with cross-references. A schema that cannot be read gives false, but

@@ -14,9 +14,10 @@ use crate::commands::receiver::conflicts::content_hashes::ContentHasher;
 use crate::commands::receiver::conflicts::decision::{ConflictResolver, PassScope};
 use crate::commands::receiver::conflicts::last_writes::WriteRecorder;
 use crate::commands::receiver::conflicts::lookup::TargetObjectReader;
+use crate::commands::receiver::writing::missing_targets::MissingTargetJudge;
 use crate::error::Result;
 use crate::model::Definition;
-use crate::weaviate::{CollectionSink, ReferenceSink, Requirements};
+use crate::weaviate::{Client, CollectionSink, ReferenceSink, Requirements};
 
 /// Builds the sinks that write to one target. It holds the target, and what these sinks must know about the source.
 pub(in crate::commands) struct SinkFactory<'a> {
@@ -41,6 +42,8 @@ pub(in crate::commands) struct SinkFactory<'a> {
     pub updated_until: Option<i64>,
     /// The path of a file with the update times of existing objects that are known to equal those of the source.
     pub known_equal: Option<PathBuf>,
+    /// The client of the source, if the job later copies what that has gained, and writes its rejected objects again.
+    pub followed_source: Option<Arc<Client>>,
 }
 
 impl SinkFactory<'_> {
@@ -82,9 +85,17 @@ impl SinkFactory<'_> {
             }));
         }
         reindexer.update_indexes_from(self.made)?;
+        let source = self.followed_source.clone();
+        let judge = MissingTargetJudge {
+            client: target.client.clone(),
+            policy: target.session.context().policy,
+            folder: target.folder.clone(),
+            name: target.name.clone(),
+            followed_source: source.map(|client| (client, target.renames.reversed())),
+        };
         Ok(sink
             .with_reindexer(reindexer.clone())
-            .counting_outdated_indexes_in(target.indexing.outdated_objects.clone())
+            .with_dead_list_judge(judge)
             .stopping_at(target.session.context().policy.stop))
     }
 
@@ -173,11 +184,21 @@ impl SinkFactory<'_> {
         self.is_stored_as_read && !self.target.rules.force_schema
     }
 
-    /// Builds a sink for references that knows whether an earlier attempt has worked on the target.
+    /// True if the first pass writes objects together with their early references. If an id may be repeated, the second
+    /// pass could take the lists of its first object for those of the last.
+    pub(super) fn writes_references_early(&self) -> bool {
+        let early = &self.target.early_references;
+        !(early.properties.is_empty() || self.has_repeated_ids || self.is_edited)
+    }
+
+    /// Builds a sink for references that knows whether an earlier attempt or the first pass may have written some.
     fn reference_sink_of_attempt(&self) -> Result<ReferenceSink> {
         let mut sink = self.reference_sink()?;
         if self.target.is_resumed {
             sink = sink.after_an_earlier_run();
+        }
+        if self.writes_references_early() {
+            sink = sink.skipping_complete_objects();
         }
         Ok(sink)
     }

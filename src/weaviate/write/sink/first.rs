@@ -8,7 +8,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::error::{Error, Kind, Result};
 use crate::weaviate::write::outcomes::ObjectWriteOutcome;
 use crate::weaviate::write::reasons::reason_of;
-use crate::weaviate::write::sink::Batch;
+use crate::weaviate::write::sink::{Batch, CollectionSink};
 
 /// The number of equal rejections that is enough to stop the job.
 const EQUAL_REJECTIONS_TO_STOP: u64 = 10;
@@ -53,6 +53,13 @@ impl FirstBatchRefused {
             Some(hint) => error.with_hint(hint),
             None => error,
         }
+    }
+}
+
+impl CollectionSink {
+    /// Tells the sink that another one has stored objects of the job, so that it holds back no batch any more.
+    pub(crate) fn note_stored_by_other_sink(&self) {
+        self.first.is_over.store(true, Ordering::Release);
     }
 }
 
