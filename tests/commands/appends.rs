@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 const APPEND: (&str, &str) = ("POST", "/v1/batch/references");
 const LISTING: (&str, &str) = ("GET", "/v1/objects?class=Copy");
-const OUTDATED: &str = "of `Copy` with a reference to a missing object";
+const OUTDATED: &str = "of `Copy` got a reference to a missing object";
 /// The objects up to this one have no references, and are the targets of the others.
 const LAST_PLAIN: u128 = 3;
 const LAST: u128 = 7;
@@ -116,6 +116,19 @@ impl Scene {
 
     fn run(&self) -> Ended {
         self.world.run(&self.command)
+    }
+
+    /// Runs the job on lists with a missing target, in a collection that indexes null states. A tenant gets no append,
+    /// and any other target is incomplete.
+    #[track_caller]
+    fn run_with_missing_target(&self) {
+        if self.tenant.is_empty() {
+            let ended = self.run().exits(Exit::Incomplete);
+            ended.assert_has_words(&format!("because 4 objects {OUTDATED}"));
+        } else {
+            self.run().succeeds();
+            assert_eq!(self.world.sandbox.count(APPEND.0, APPEND.1), 0);
+        }
     }
 
     /// Makes the first append continue for longer than a retry or a resume needs, after its connection was cut. With
@@ -327,27 +340,25 @@ fn with_tenants_on_a_cluster_the_lists_with_a_missing_target_are_appended_one_at
 #[test]
 fn an_object_with_a_missing_target_is_indexed_again_and_counted() {
     let scene = Scene::new(Way::Restore, &with_null_states(), &[1, MISSING]);
-    let ended = scene.run().succeeds();
-    ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+    let ended = scene.run().exits(Exit::Incomplete);
+    ended.assert_has_words(&format!("because 4 objects {OUTDATED}"));
     scene.assert_lists(&[1, MISSING]);
     scene.assert_null_filter_is_right();
 }
 
 #[test]
 #[ignore = "thorough"]
-fn every_way_indexes_an_object_with_a_missing_target_again_also_in_a_tenant() {
+fn every_way_reports_a_list_with_a_missing_target_or_replaces_it_in_a_tenant() {
     let mut with_tenants = with_null_states();
     with_tenants["multiTenancyConfig"] = json!({"enabled": true});
-    let tenant_ways = [Way::Restore, Way::Merge].map(|way| (way, &with_tenants, &[1][..]));
     let without = with_null_states();
-    let other_ways = WAYS.map(|way| (way, &without, &[1, MISSING][..]));
-
-    for (way, schema, expected) in other_ways.into_iter().chain(tenant_ways) {
-        let scene = Scene::new(way, schema, &[1, MISSING]);
-        let ended = scene.run().succeeds();
-        ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
-        scene.assert_lists(expected);
-        scene.assert_null_filter_is_right();
+    for (schema, expected) in [(&without, &[1, MISSING][..]), (&with_tenants, &[1])] {
+        for way in WAYS {
+            let scene = Scene::new(way, schema, &[1, MISSING]);
+            scene.run_with_missing_target();
+            scene.assert_lists(expected);
+            scene.assert_null_filter_is_right();
+        }
     }
 }
 
@@ -413,9 +424,8 @@ fn a_list_with_a_missing_target_is_not_sent_again_while_the_server_appends_it() 
     for (way, is_killed) in [(Way::Restore, false), (Way::Merge, true)] {
         let scene = Scene::new(way, &with_null_states(), &targets);
         scene.lose_first_append(is_killed);
-        let ended = scene.run().succeeds();
-        let at_least = if is_killed { "at least " } else { "" };
-        ended.assert_has_words(&format!("warning: {at_least}4 objects {OUTDATED}"));
+        let ended = scene.run().exits(Exit::Incomplete);
+        ended.assert_has_words(&format!("because 4 objects {OUTDATED}"));
         scene.assert_lists(&targets);
         scene.assert_null_filter_is_right();
         assert_eq!(scene.world.sandbox.count(APPEND.0, APPEND.1), 4);
@@ -523,9 +533,10 @@ fn a_later_sync_still_writes_a_list_whose_target_stays_missing() {
         scene.run().succeeds();
         (LAST_PLAIN + 1..=LAST).for_each(|id| scene.write_to_source(id, &[1, MISSING]));
 
-        let ended = scene.run().succeeds();
-        ended.assert_has_words(&format!("warning: 4 objects {OUTDATED}"));
+        scene.run_with_missing_target();
         scene.assert_lists(expected);
+        // The next sync writes no such list.
+        scene.run().succeeds();
     }
 }
 

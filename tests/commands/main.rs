@@ -8,6 +8,7 @@ mod diff;
 mod drill;
 mod growth;
 mod identity;
+mod indexed_references;
 mod indexes;
 mod kept_objects;
 mod last_checks;

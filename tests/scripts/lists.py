@@ -8,10 +8,10 @@ import argparse
 import inspect
 import os
 
-from list_suite import interruptions, two_nodes, undisturbed
+from list_suite import indexed, interruptions, two_nodes, undisturbed
 from week import run_steps
 
-PARTS = interruptions.PARTS + undisturbed.PARTS + two_nodes.PARTS
+PARTS = interruptions.PARTS + undisturbed.PARTS + indexed.PARTS + two_nodes.PARTS
 
 
 def parse_options():
@@ -22,7 +22,7 @@ def parse_options():
     parser.add_argument("program", type=os.path.abspath, help="such as target/release/elysiactl")
     parser.add_argument("server", help="a binary or an image; the part `expiry` needs 1.35 or newer")
     parser.add_argument("--parts", nargs="+", choices=[it.__name__ for it in PARTS], metavar="PART", help="run only these")
-    parser.add_argument("--older", type=os.path.abspath, help="an older program, for the parts `upgrades`, `requests` and `cost`")
+    parser.add_argument("--older", type=os.path.abspath, help="an older program, for the parts that compare or upgrade")
     parser.add_argument("--rounds", type=int, default=10, help="for each case with a cut or a kill [default: 10]")
     parser.add_argument("--lengths", type=int, nargs="+", help="of the lists in those cases")
     parser.add_argument("--commands", nargs="+", choices=interruptions.COMMANDS, default=["restore", "merge"])

@@ -17,10 +17,10 @@ TENANTS = {"multiTenancyConfig": {"enabled": True}}
 # The shortest time to live that a server accepts.
 TTL_SECONDS = 60
 LONG_LIST_SECONDS = 20
-# Each case has its lists, its further settings, and the exit code of its restore. With tenants, a missing target is refused.
+# Each case has its lists, its further settings, and the exit code of its restore. A missing target makes it incomplete.
 SHORT_LISTS = {
     "Whole": ([0, 1], {}, 0),
-    "Missing": ([0, LOST], {}, 0),
+    "Missing": ([0, LOST], {}, 3),
     "Tenants": ([0, 1], TENANTS, 0),
     "MissingTenants": ([0, LOST], TENANTS, 3),
 }
@@ -91,7 +91,7 @@ def vectorizer(options, folder):
     module = {"text2vec-ollama": {"apiEndpoint": f"http://127.0.0.1:{model.server_port}"}}
     common = {"vectorizer": "text2vec-ollama", "moduleConfig": module}
     indexes = {"invertedIndexConfig": {"indexNullState": True}}
-    cases = {"Tenants": (TENANTS, 3), "IndexedTenants": (TENANTS | indexes, 3), "Indexed": (indexes, 0)}
+    cases = {"Tenants": (TENANTS, 3), "IndexedTenants": (TENANTS | indexes, 3), "Indexed": (indexes, 3)}
     wrong = {}
     with new_scene(options, folder, users=2, ENABLE_MODULES="text2vec-ollama") as scene:
         for name, (settings, code) in cases.items():

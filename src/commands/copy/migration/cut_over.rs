@@ -68,7 +68,11 @@ pub(in crate::commands::copy) async fn cut_over(
         &mut blocked,
     ))
     .await;
+    // An error must not end this function before writes are allowed again. The report of the job meets it, too.
+    let has_right_filters =
+        |(member, _): &Participant<'_>| matches!(member.target.has_outdated_objects(), Ok(false));
     let stays = asked.stays
+        && group.iter().all(has_right_filters)
         && outcome.as_ref().is_ok_and(|all| {
             all.iter()
                 .all(|it| it.is_complete() && it.is_switched != Some(false))
