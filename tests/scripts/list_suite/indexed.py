@@ -14,8 +14,9 @@ USERS = 20
 TEXTS = 600
 WORDS = [f"word{number}" for number in range(300)]
 SEARCHES = 100
-# The server flushes its index every few seconds, and the restore takes longer than that.
-FLUSHES = {"PERSISTENCE_MEMTABLES_FLUSH_DIRTY_AFTER_SECONDS": "4"}
+# The server flushes its index every few seconds, and the restore takes longer than that. It merges no segments, which
+# would soon hide a second write in so small a collection.
+FLUSHES = {"PERSISTENCE_MEMTABLES_FLUSH_DIRTY_AFTER_SECONDS": "4", "PERSISTENCE_LSM_MAX_SEGMENT_SIZE": "1KiB"}
 SLOWLY = "--rate 100/s --batch-size 50"
 
 
