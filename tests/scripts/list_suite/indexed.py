@@ -106,7 +106,7 @@ def dead(options, folder):
 def passes(options, folder):
     """A job that is killed in either pass, also one of `--older`, resumes and ends exact."""
     with new_scene(options, folder, USERS) as scene:
-        commands = [save_texts(scene), "col copy Doc User --name-suffix Copy"]
+        commands = [save_texts(scene), f"col copy Doc User --to {scene.relay.url} --name-suffix Copy"]
         cases = [(options.program, OBJECT_BATCH, 5)]
         if options.older:
             cases += [(options.older, OBJECT_BATCH, 5), (options.older, REFERENCE_WRITE, 150)]
