@@ -110,7 +110,8 @@ impl Ends {
 
     /// Moves the objects of the job's unfinished lanes. The lanes of the collections that were passed to
     /// [`Ends::with_last_collections`] are left to a later call while any other lane is unfinished, and so are those
-    /// that [wait for an unfinished collection](Ends::with_awaited_collections). With `commits_early`, the first batches of each lane are short.
+    /// that [wait for an unfinished collection](Ends::with_awaited_collections). With `commits_early`, the first batches of
+    /// each lane are short.
     pub(super) fn run_lanes<'a>(
         &'a self,
         context: &'a Context,

@@ -1,8 +1,8 @@
 //! The second pass of a restore or a copy, which writes the cross-references once all objects exist.
 //!
-//! The objects that the first pass has written get the references that they lack. In a merge, the objects that already existed are
-//! compared now, and overwritten together with their references. The restore or the copy supplies the source, and says
-//! what the first pass has done with each object.
+//! The objects that the first pass has written get the references that they lack. In a merge, the objects that already
+//! existed are compared now, and overwritten together with their references. The restore or the copy supplies the
+//! source, and says what the first pass has done with each object.
 
 use std::collections::HashSet;
 use std::marker::PhantomData;
