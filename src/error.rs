@@ -122,6 +122,7 @@ struct Details {
     member: Option<u32>,
     can_be_salvaged: bool,
     is_object_limit: bool,
+    is_request_limit: bool,
     unloaded: Option<Unloaded>,
 }
 
@@ -157,6 +158,7 @@ impl Error {
             member: None,
             can_be_salvaged: false,
             is_object_limit: false,
+            is_request_limit: false,
             unloaded: None,
         }))
     }
@@ -328,6 +330,17 @@ impl Error {
     /// True if a server has refused a write because it may hold no more objects.
     pub(crate) fn is_object_limit(&self) -> bool {
         self.0.is_object_limit
+    }
+
+    /// Sets [`Error::is_request_limit`].
+    pub(crate) fn of_request_limit(mut self, is_request_limit: bool) -> Self {
+        self.0.is_request_limit = is_request_limit;
+        self
+    }
+
+    /// True if the cause may be a limit on the rate or the number of requests.
+    pub(crate) fn is_request_limit(&self) -> bool {
+        self.0.is_request_limit
     }
 
     /// Sets [`Error::unloaded`].

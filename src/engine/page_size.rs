@@ -227,7 +227,7 @@ impl PageSize {
 
     /// Records how long the read of a page took, so that later pages shrink on a slow connection.
     pub fn record_read_time(&mut self, page: &Page, took: Duration) {
-        self.portion.went_well(page.objects_read(), took);
+        self.portion.page_went_well(page, took);
         if let Some(timely) = &mut self.timely_bytes {
             let measured = (page.bytes as f64 * PAGE_TIME.div_duration_f64(took)) as usize;
             // The time of a small page is mostly latency, so a quick one proves no limit.

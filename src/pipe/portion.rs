@@ -7,6 +7,10 @@
 
 use std::time::Duration;
 
+use crate::job::Cursor;
+use crate::model::ObjectId;
+use crate::pipe::Page;
+
 /// The number of time-outs after which a request is halved.
 const TIME_OUTS: u32 = 2;
 /// This number of successes of any speed counts like one quick request.
@@ -71,6 +75,16 @@ impl Portion {
         self.cut_after = Some(self.cut_after.map_or(took, |before| before.min(took)));
     }
 
+    /// Records how long the read of a page took. A page that ends before a small tenant that does not fit counts as
+    /// full. It is at least half full, because a larger tenant is divided between two pages.
+    pub(crate) fn page_went_well(&mut self, page: &Page, took: Duration) {
+        let objects = page.objects_read();
+        let ends_before_tenant =
+            !page.is_last && matches!(&page.end, Cursor::After(key) if key.id == ObjectId::MAX);
+        let factor = if ends_before_tenant { 2 } else { 1 };
+        self.went_well(objects * factor, took);
+    }
+
     /// Records how long a successful request of this many objects took.
     pub fn went_well(&mut self, objects: usize, took: Duration) {
         let (Some(most), Some(cut_after)) = (self.most, self.cut_after) else {
@@ -100,7 +114,11 @@ impl Portion {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::model::Key;
+    use crate::pipe::Nothing;
 
     const CUT: Duration = Duration::from_secs(1);
 
@@ -147,6 +165,32 @@ mod tests {
             portion.went_well(usize::MAX, Duration::ZERO);
         }
         assert!(!portion.is_below(LARGEST));
+    }
+
+    #[test]
+    fn a_page_that_ends_before_a_tenant_counts_as_full_if_it_is_half_full() {
+        let key = Key::of(ObjectId::NIL);
+        let end_of_tenant = Key::of(ObjectId::MAX);
+        for (objects, end, is_last, most) in [
+            (33, &end_of_tenant, false, 90),
+            (22, &end_of_tenant, false, 45),
+            (33, &end_of_tenant, true, 45),
+            (33, &key, false, 45),
+        ] {
+            let page = Page {
+                keys: vec![key.clone(); objects],
+                objects: Arc::new(Nothing),
+                unreadable: Vec::new(),
+                unselected: Vec::new(),
+                end: Cursor::After(end.clone()),
+                bytes: 0,
+                is_last,
+            };
+            let mut portion = Portion::default();
+            portion.halve(90, CUT);
+            portion.page_went_well(&page, Duration::ZERO);
+            assert_eq!(portion.most(), most, "{objects}, {is_last}");
+        }
     }
 
     #[test]

@@ -181,6 +181,11 @@ impl GrpcClient {
             .reconnect_unless_already_replaced(self.reads.least_busy_connection().1);
     }
 
+    /// Closes all connections for reads but one, each as soon as its calls have ended.
+    pub fn close_spare_connections(&self) {
+        self.reads.keep_only_first_connection();
+    }
+
     fn start_call(&self, method: Method, message: Bytes, key: Option<String>) -> PendingCall {
         self.start_call_up_to(method, message, key, self.limit)
     }

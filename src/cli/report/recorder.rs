@@ -22,6 +22,8 @@ const MAX_SAMPLES_IN_CHECKPOINT: usize = 60;
 /// A first retry within this time is not announced, unless a silence has led to it: one lost connection is routine, and
 /// the result counts it.
 const SILENT_RETRY_WINDOW: Duration = Duration::from_secs(1);
+/// How often a limit may refuse one request before that counts as an outage. A job finds a limit only by such refusals.
+const ROUTINE_REFUSALS: u32 = 2;
 
 /// How long the cleanup retries after a job has given up, in milliseconds. So short a wait is not announced as a
 /// further outage.
@@ -302,6 +304,17 @@ impl JobHistoryRecorder {
                 run.raise_done_count_to(done);
                 run.end_outage_on_progress(now);
                 run.add_sample_if_due(now, false, process_memory_bytes);
+            }
+            Event::Retry {
+                error,
+                tries,
+                delay,
+                ..
+            } if error.is_request_limit()
+                && *tries <= ROUTINE_REFUSALS
+                && *delay <= SILENT_RETRY_WINDOW =>
+            {
+                slot.current_or_new_attempt(now).run.limit_retries += 1;
             }
             Event::Retry {
                 doing,

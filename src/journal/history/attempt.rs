@@ -29,6 +29,9 @@ pub struct AttemptRecord {
     pub samples: Vec<Sample>,
     /// The periods of the attempt in which requests failed and were retried.
     pub outages: Vec<Outage>,
+    /// The number of retries that belong to no outage, because only a limit had refused their requests.
+    #[serde(default)]
+    pub(crate) limit_retries: u64,
     /// The stages of the attempt, each with its start time. A stage lasts until the next one starts.
     pub stages: Vec<(i64, String)>,
     /// How the attempt ended; `None` if it was killed or is still running.
@@ -215,7 +218,7 @@ impl AttemptRecord {
     }
 
     pub fn retry_count(&self) -> u64 {
-        self.outages.iter().map(|it| it.retries).sum()
+        self.limit_retries + self.outages.iter().map(|it| it.retries).sum::<u64>()
     }
 
     /// The outage that is not over, if any.

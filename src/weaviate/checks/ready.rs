@@ -142,6 +142,7 @@ impl Client {
                 self.answers.are_doubted.store(true, Ordering::Relaxed);
                 self.missing.are_asked.store(false, Ordering::Relaxed);
                 self.note_refusing_replica(&error);
+                self.note_transient_failure();
                 return error;
             }
             if error.reaction() != Reaction::Permanent {

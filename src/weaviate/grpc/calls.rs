@@ -178,6 +178,7 @@ impl Client {
         };
         grpc.is_failing.store(false, Ordering::Relaxed);
         self.shared.routes.mark_as_routed(method);
+        self.shared.group_pause.note_answer();
         certificates::record_working_address(&grpc.address);
         // The check of health needs no key.
         if method != Method::Health {

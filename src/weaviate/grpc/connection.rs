@@ -96,6 +96,11 @@ impl ConnectionPool {
         }
     }
 
+    /// Gives up all connections but the first. Calls in progress keep theirs, and later calls open as many as they need.
+    pub fn keep_only_first_connection(&self) {
+        self.current().http.truncate(1);
+    }
+
     fn current(&self) -> MutexGuard<'_, CurrentConnections> {
         self.current.lock()
     }

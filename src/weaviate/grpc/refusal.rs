@@ -6,7 +6,7 @@ use tonic::{Code, Status};
 
 use crate::error::{Error, Kind, Reaction};
 use crate::weaviate::grpc::GrpcClient;
-use crate::weaviate::grpc::status::{gateway_status, is_too_large, is_unauthorised};
+use crate::weaviate::grpc::status::{gateway_status, is_too_large, is_unauthorised, rate_limit_in};
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
@@ -28,6 +28,7 @@ impl Client {
         let transient = |what: &str| {
             let way = grpc.proxy_error_suffix();
             Error::transient(format!("{address} {what}{way}: {said}"))
+                .of_request_limit(rate_limit_in(status).is_some())
         };
         let asked = status.metadata().get("retry-after");
         let after = asked.and_then(|asked| parse_retry_after(asked.to_str().ok()?, None));
@@ -74,6 +75,7 @@ impl Client {
             Code::Cancelled | Code::Aborted | Code::ResourceExhausted => {
                 transient("is not available").with_reaction(Reaction::Transient { after })
             }
+            Code::Unknown if rate_limit_in(status).is_some() => transient("is busy"),
             Code::Unknown | Code::Internal | Code::DataLoss if is_permanent_failure(&said) => {
                 self.with_tenant_hint(refused("refused"), &said)
             }

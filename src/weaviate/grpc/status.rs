@@ -5,7 +5,7 @@
 
 use tonic::{Code, Status};
 
-use crate::weaviate::http::throttle::RateLimitSignal;
+use crate::weaviate::http::throttle::{RateLimitSignal, TOO_MANY_QUERIES};
 
 /// The metadata key under which a gRPC status keeps the HTTP status of the gateway's reply that it was made from.
 pub(super) const GATEWAY_STATUS_KEY: &str = "gateway-status";
@@ -21,6 +21,9 @@ pub(super) fn rate_limit_in(status: &Status) -> Option<RateLimitSignal> {
         (Some(429), _) => Some(RateLimitSignal::Stated),
         (Some(503), _) => Some(RateLimitSignal::Suspected),
         (None, Code::ResourceExhausted) if status.details().is_empty() && !is_too_large(status) => {
+            Some(RateLimitSignal::Stated)
+        }
+        (None, Code::Unknown) if status.message() == TOO_MANY_QUERIES => {
             Some(RateLimitSignal::Stated)
         }
         _ => None,

@@ -27,6 +27,7 @@ use crate::weaviate::tenant_memory::TenantListCache;
 
 mod absence;
 pub(in crate::weaviate) mod confirmations;
+mod groups;
 mod repeats;
 pub(in crate::weaviate) mod requests;
 mod round_trips;

@@ -117,6 +117,7 @@ impl Client {
         let said = server_message_suffix(&reply.server_message());
         let after = reply.retry_after;
         Error::transient(format!("{} {what}: {}{said}", self.address(), reply.status))
+            .of_request_limit(reply.rate_limit_signal().is_some())
             .with_reaction(Reaction::Transient { after })
     }
 

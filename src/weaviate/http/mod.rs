@@ -6,6 +6,7 @@ pub(super) mod certificates;
 pub(super) mod client;
 pub(super) mod connection;
 mod errors;
+pub(super) mod group_pause;
 mod key;
 pub(super) mod loading;
 mod pem;

@@ -26,6 +26,10 @@ const UNTHROTTLED_CONCURRENCY: usize = 64;
 /// The longest time that a request waits for a free slot, so that a request that hangs does not block the others.
 const MAX_WAIT_FOR_SLOT: Duration = Duration::from_secs(10);
 
+/// The server's whole text for a query beyond `MAXIMUM_CONCURRENT_GET_REQUESTS`, which has no status of its own (1.30 to
+/// 1.39). The errors of a vectorizer may contain the same words.
+pub(in crate::weaviate) const TOO_MANY_QUERIES: &str = "429 Too many requests";
+
 /// How a reply shows that a limit has refused the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::weaviate) enum RateLimitSignal {

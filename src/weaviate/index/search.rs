@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::error::{Reaction, Result};
+use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::client::Client;
+use crate::weaviate::http::throttle::TOO_MANY_QUERIES;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
 use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_filter};
@@ -166,12 +167,13 @@ impl Client {
             let address = self.address();
             let name = query.collection;
             let message = format!("{address} cannot search `{name}`: {said}");
-            let refused = self.refusal_error(message);
-            return Err(self
-                .reclassify_error_by_server_state(
-                    refused.with_reaction(reaction_to_search_error(said)),
-                )
-                .await);
+            let error = if said == TOO_MANY_QUERIES {
+                Error::transient(message).of_request_limit(true)
+            } else {
+                self.refusal_error(message)
+                    .with_reaction(reaction_to_search_error(said))
+            };
+            return Err(self.reclassify_error_by_server_state(error).await);
         }
 
         let hit = |it: &Value| {

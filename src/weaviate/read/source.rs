@@ -27,7 +27,7 @@ use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
 pub(crate) use existing::ExistenceCheck;
-use small_tenants::{GroupPause, PrefetchedTenantReplies};
+use small_tenants::PrefetchedTenantReplies;
 
 /// A source that reads the objects of one collection from a server, page by page.
 pub struct CollectionSource {
@@ -54,7 +54,6 @@ pub struct CollectionSource {
     conversion: Option<Arc<dyn Convert>>,
     /// The maximum page size of the server, as far as it is known.
     cap: AtomicU32,
-    group_pause: Mutex<GroupPause>,
     /// The maximum number of objects in one request by ids, as far as it is known.
     most_ids: AtomicU32,
     read_aheads: Mutex<HashMap<LaneId, ReadAhead>>,
@@ -95,7 +94,6 @@ impl CollectionSource {
             stamps: StrayStamps::default(),
             conversion: None,
             cap: AtomicU32::new(u32::MAX),
-            group_pause: Mutex::default(),
             most_ids: AtomicU32::new(u32::MAX),
             read_aheads: Mutex::default(),
         }
@@ -421,9 +419,11 @@ impl CollectionSource {
         let mut read_ahead = self.read_aheads().remove(&lane.id).unwrap_or_default();
         let objects = budget.objects.max(1);
         let budget = Budget { objects, ..budget };
+        let mut early = PrefetchedTenantReplies::new(self.group_rule(counts), budget);
         let page = self
-            .page_after(from, until, budget, &mut read_ahead, counts)
+            .page_after(from, until, budget, &mut read_ahead, &mut early, counts)
             .await;
+        self.drop_unused_replies(early);
         if let Ok(page) = &page {
             if self.later_plan.is_some()
                 && let Some(key) = page.keys.last()
@@ -445,6 +445,7 @@ impl CollectionSource {
         until: Option<&Key>,
         budget: Budget,
         read_ahead: &mut ReadAhead,
+        early: &mut PrefetchedTenantReplies,
         counts: &BTreeMap<Tenant, u64>,
     ) -> Result<Page> {
         let mut pages = Vec::new();
@@ -452,7 +453,6 @@ impl CollectionSource {
         let mut objects = 0;
         let mut bytes = 0;
         let tenants = self.tenants_from(from, until);
-        let mut early = PrefetchedTenantReplies::new(self.group_rule(counts), budget);
 
         for (at, tenant) in tenants.iter().enumerate() {
             loop {
@@ -466,12 +466,12 @@ impl CollectionSource {
                 let room = budget.objects.saturating_sub(objects).max(1);
 
                 if after.is_none() {
-                    if objects > 0 && self.ends_page_before(tenant, &early, objects) {
+                    if objects > 0 && self.ends_page_before(tenant, early, objects) {
                         return Ok(combine_pages(pages, position, bytes, false));
                     }
-                    if early.may_begin_group() {
+                    if early.is_empty() {
                         let ahead = &tenants[at..];
-                        erased(self.prefetch_small_tenants(&mut early, ahead, counts, until, room))
+                        erased(self.prefetch_small_tenants(early, ahead, counts, until, room))
                             .await;
                     }
                 }
@@ -534,7 +534,10 @@ impl CollectionSource {
                     break;
                 }
                 let is_full = objects >= budget.objects || bytes >= budget.bytes;
-                if is_full || self.tenants.len() == 1 {
+                // The end of this tenant is probably near, and the replies for later ones would be lost.
+                let keeps_group = !early.is_empty()
+                    && read < limit.min(self.cap.load(Ordering::Relaxed)) as usize;
+                if (is_full && !keeps_group) || self.tenants.len() == 1 {
                     // A single page needs no further request; the next one proves the end.
                     return Ok(combine_pages(pages, position, bytes, false));
                 }
@@ -542,7 +545,8 @@ impl CollectionSource {
 
             let is_full = objects >= budget.objects || bytes >= budget.bytes;
             // Replies that have arrived are kept, although their objects may be larger than expected.
-            if is_full && early.is_empty() && at + 1 < tenants.len() {
+            let next = tenants.get(at + 1);
+            if is_full && next.is_some_and(|next| !early.begins_with(next)) {
                 return Ok(combine_pages(pages, position, bytes, false));
             }
         }

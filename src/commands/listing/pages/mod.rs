@@ -143,7 +143,7 @@ impl<S: Source, R: Deref<Target = S> + Send + Sync> Pages<R> {
             let began = Instant::now();
             let error = match self.source.fetch(lane, &lane.cursor, budget).await {
                 Ok(page) => {
-                    self.portion.went_well(page.objects_read(), began.elapsed());
+                    self.portion.page_went_well(&page, began.elapsed());
                     return Ok(page);
                 }
                 Err(error) => error,

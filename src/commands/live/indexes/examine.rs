@@ -12,8 +12,7 @@ use tokio::sync::SemaphorePermit;
 use crate::commands::listing::pages::Pages;
 use crate::commands::live::handle::Fields;
 use crate::commands::live::indexes::{
-    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, SmallTenants,
-    map_concurrently, map_with_concurrency_limit,
+    CONCURRENT_REQUESTS, Findings, IDS_PER_SEARCH, IndexCheck, Miss, SmallTenants, map_concurrently,
 };
 use crate::error::{Reaction, Result};
 use crate::job::Bounds;
@@ -116,7 +115,7 @@ impl IndexCheck<'_> {
             let is_examined = |tenant: &Tenant| pages.iter().any(|it| it[0].tenant == *tenant);
             self.probes.lock().retain(|key, _| is_examined(&key.0));
             self.reached.lock().retain(|tenant, _| is_examined(tenant));
-            let examined = map_with_concurrency_limit(most, &pages, |page| {
+            let examined = self.map_tenants_concurrently(most, &pages, |page| {
                 erased(self.find_misses_in_page(page, are_suspects))
             });
             for mut of_page in examined.await? {

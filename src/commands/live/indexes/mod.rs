@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
@@ -34,7 +35,7 @@ use crate::engine::Permit;
 use crate::error::{Error, Result};
 use crate::event::{Event, Notice};
 use crate::model::{CollectionName, Definition, Key, Tenant};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::{Client, CollectionIndexSettings, Embedding, Index, Reindexer};
 pub(crate) use confirmation::OtherWriters;
 pub(crate) use interrupted::{
@@ -553,6 +554,27 @@ impl<'a> IndexCheck<'a> {
             SMALL_TENANTS_AT_ONCE
         } else {
             CONCURRENT_REQUESTS
+        }
+    }
+
+    /// Like [`map_with_concurrency_limit`], with an item for each tenant. More calls than usual to a remote server are a
+    /// group, which gives way if it meets trouble.
+    fn map_tenants_concurrently<'i, T, R, F>(
+        &'i self,
+        most: usize,
+        items: impl IntoIterator<Item = &'i T>,
+        call: impl Fn(&'i T) -> F + Send + Sync + 'i,
+    ) -> BoxFuture<'i, Result<Vec<R>>>
+    where
+        T: Sync + 'i,
+        R: Send + 'i,
+        F: Future<Output = Result<R>> + Send + 'i,
+    {
+        if self.small_tenants == Some(SmallTenants::Remote) {
+            let client = &self.live.client;
+            client.run_as_group(CONCURRENT_REQUESTS, most, items, call)
+        } else {
+            erased(map_with_concurrency_limit(most, items, call))
         }
     }
 

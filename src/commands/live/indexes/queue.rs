@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::commands::live::indexes::{IndexCheck, map_concurrently, map_with_concurrency_limit};
+use crate::commands::live::indexes::{IndexCheck, map_concurrently};
 use crate::error::{Reaction, Result};
 use crate::model::Tenant;
 use crate::printed::{PrintedCommand, Verb};
@@ -135,7 +135,8 @@ impl IndexCheck<'_> {
             };
             self.live.policy.run("flush the indexes", flush)
         };
-        let is_refused = map_with_concurrency_limit(self.max_concurrent_tenants(), tenants, flush)
+        let is_refused = self
+            .map_tenants_concurrently(self.max_concurrent_tenants(), tenants, flush)
             .await?
             .contains(&false);
         if is_refused {

@@ -7,10 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt, stream};
 
 use crate::commands::listing::versions::{Version, Versions};
 use crate::commands::live::handle::{CollectionHandle, Fields};
@@ -254,39 +252,16 @@ impl TargetObjectReader {
     }
 
     /// Runs `look_up` with the sorted `keys` of each tenant, and returns all results in the order of the tenants, or
-    /// the first error in that order. A remote server gets the requests of several tenants at once.
-    ///
-    /// After a failure no lookup begins, but each one that has begun runs to its end, because an abandoned request may
-    /// activate its tenant later.
+    /// the first error in that order. A remote server gets the requests of several tenants as a group.
     async fn look_up_each_tenant<'a, T: Send>(
         &self,
         keys: &'a [Key],
         look_up: impl Fn(&'a [Key]) -> BoxFuture<'a, Result<Vec<T>>> + Sync,
     ) -> Result<Vec<T>> {
-        let at_once = if self.live.client.has_high_latency() {
-            REMOTE_TENANTS_AT_ONCE
-        } else {
-            1
-        };
-        let has_failed = &AtomicBool::new(false);
-        let look_up = &look_up;
-        let unless_failed = |of_tenant| async move {
-            if has_failed.load(Ordering::Relaxed) {
-                return Ok(Vec::new());
-            }
-            let found = look_up(of_tenant).await;
-            has_failed.fetch_or(found.is_err(), Ordering::Relaxed);
-            found
-        };
+        let client = &self.live.client;
         let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
-        let lookups = stream::iter(Vec::from_iter(tenants.map(unless_failed)));
-        let outcomes: Vec<_> = erased(lookups.buffered(at_once).collect()).await;
-
-        let mut found = Vec::new();
-        for outcome in outcomes {
-            found.extend(outcome?);
-        }
-        Ok(found)
+        let lookups = client.run_as_group(1, REMOTE_TENANTS_AT_ONCE, tenants, &look_up);
+        Ok(lookups.await?.into_iter().flatten().collect())
     }
 
     /// Finds which of these sorted keys exist in the target, without reading properties or vectors. The content that is

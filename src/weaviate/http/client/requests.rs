@@ -106,7 +106,10 @@ impl Client {
             }
 
             let answer = match answer {
-                Ok(reply) if reply.status.is_success() => return Ok(reply),
+                Ok(reply) if reply.status.is_success() => {
+                    self.shared.group_pause.note_answer();
+                    return Ok(reply);
+                }
                 Ok(reply) => Ok(reply),
                 Err(error) => Err(self.reclassify_error_by_server_state(error).await),
             };

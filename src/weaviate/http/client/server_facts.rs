@@ -10,6 +10,7 @@ use crate::sync::Mutex;
 use crate::weaviate::grpc::Method;
 use crate::weaviate::http::abandoned::AbandonedRequests;
 use crate::weaviate::http::activation_pace::TenantActivationThrottle;
+use crate::weaviate::http::group_pause::GroupPause;
 use crate::weaviate::http::throttle::Throttle;
 
 /// What the clients of one command share about their server.
@@ -21,6 +22,7 @@ pub(crate) struct SharedServerState {
     /// The number of the clients' requests to change definitions, tenants, shards or aliases.
     pub(in crate::weaviate) schema_changes: AtomicU64,
     pub(in crate::weaviate) throttle: Arc<Throttle>,
+    pub(in crate::weaviate) group_pause: GroupPause,
     pub(in crate::weaviate) activations: TenantActivationThrottle,
     pub(in crate::weaviate) abandoned: Arc<AbandonedRequests>,
     pub(in crate::weaviate) routes: AnsweredRoutes,

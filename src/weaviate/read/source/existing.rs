@@ -102,14 +102,20 @@ impl CollectionSource {
     /// Answers the rest of `check`. The source must read only keys, and the tenants must be active. An API key that may
     /// not read the objects finds none.
     pub(crate) async fn find_existing_keys(&self, check: &mut ExistenceCheck) -> Result<()> {
-        let most = if self.client.has_high_latency() {
+        let is_remote = self.client.has_high_latency();
+        let most = if is_remote {
             REMOTE_TENANTS_AT_ONCE
         } else {
             FEW_AT_ONCE
         };
         while !check.open.is_empty() {
+            let usual = if is_remote { 1 } else { FEW_AT_ONCE };
+            let at_once = self.client.group_size(usual, most).min(check.at_once);
+            let is_group = at_once.min(check.open.len()) > usual;
+            let _group = is_group.then(|| self.client.shared.group_pause.open_group());
+
             let mut requests = Vec::new();
-            for of_tenant in check.open.iter_mut().take(check.at_once.min(most)) {
+            for of_tenant in check.open.iter_mut().take(at_once) {
                 requests.push(erased(self.find_existing_in_tenant(of_tenant)));
             }
             // Each request runs to its end, because an abandoned one may activate its tenant later.

@@ -3,6 +3,8 @@
 //! A request reads one tenant, so a page of small tenants would otherwise take one round trip for each of them, or two.
 //! A group has only tenants that were counted, and only as many as fit into the page. A count chooses the group and
 //! proves nothing new: the replies are used in the order of their keys, as if each had been requested in its turn.
+//!
+//! `http/group_pause.rs` decides how large the group of a remote server may be after a failed or dropped reply.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -18,30 +20,6 @@ use crate::weaviate::read::source::{CollectionSource, ListingPurpose};
 const MAX_OVERSIZE: usize = 4;
 /// The size that a reply of a remote group may always have, in bytes.
 const MIN_REPLY_LIMIT_BYTES: usize = 64 << 10;
-/// The number of pages that are read without groups after the first remote group with too large a reply.
-const FIRST_PAUSE_PAGES: u32 = 8;
-
-/// Keeps remote groups from being dropped again and again, because the server sends most of a dropped group in vain.
-/// Each such group doubles the number of pages that are then read one tenant after the other.
-#[derive(Default)]
-pub(super) struct GroupPause {
-    length: u32,
-    pages_left: u32,
-}
-
-impl GroupPause {
-    fn begin(&mut self) {
-        self.length = self.length.saturating_mul(2).max(FIRST_PAUSE_PAGES);
-        self.pages_left = self.length;
-    }
-
-    /// Counts a page. True if it belongs to the pause.
-    fn takes_page(&mut self) -> bool {
-        let is_paused = self.pages_left > 0;
-        self.pages_left -= u32::from(is_paused);
-        is_paused
-    }
-}
 
 /// Why tenants are read as a group, which decides its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,13 +31,6 @@ pub(super) enum GroupRule {
 }
 
 impl GroupRule {
-    fn max_tenants(self) -> usize {
-        match self {
-            GroupRule::Activated => usize::MAX,
-            GroupRule::Remote => TENANTS_AT_ONCE,
-        }
-    }
-
     /// The number of objects to request from a tenant with this `count`. It is larger, so that a short page shows the
     /// end of the tenant; for an old count, also after a little growth.
     fn objects_to_request(self, count: u64) -> Option<u32> {
@@ -92,8 +63,12 @@ pub(super) struct PrefetchedTenantReply {
 }
 
 impl PrefetchedTenantReply {
-    fn is_too_large(&self) -> bool {
-        (self.page.as_ref()).is_err_and(|error| error.reaction() == Reaction::TooLarge)
+    /// True if the tenant is better read again by itself: the reply is too large for a group, or it has failed for now
+    /// and a later one has arrived. The error would end the page, and the later reply would be lost.
+    fn is_worth_replacing(&self, has_later_arrived: bool) -> bool {
+        self.page.as_ref().is_err_and(|error| {
+            error.reaction() == Reaction::TooLarge || (error.is_transient() && has_later_arrived)
+        })
     }
 }
 
@@ -103,8 +78,6 @@ pub(super) struct PrefetchedTenantReplies {
     /// `None` if the page reads one tenant after the other.
     rule: Option<GroupRule>,
     page: Budget,
-    /// True after a reply that was too large. The rest of the page is then read without groups.
-    has_large_objects: bool,
 }
 
 impl PrefetchedTenantReplies {
@@ -114,7 +87,6 @@ impl PrefetchedTenantReplies {
             replies: VecDeque::new(),
             rule,
             page,
-            has_large_objects: false,
         }
     }
 
@@ -122,9 +94,9 @@ impl PrefetchedTenantReplies {
         self.replies.is_empty()
     }
 
-    /// True if the page reads groups, and has used all replies of the last one.
-    pub fn may_begin_group(&self) -> bool {
-        self.rule.is_some() && self.is_empty() && !self.has_large_objects
+    /// True if the next reply belongs to `tenant`.
+    pub fn begins_with(&self, tenant: &Tenant) -> bool {
+        self.replies.front().is_some_and(|it| it.tenant == *tenant)
     }
 
     /// Takes the reply with the objects of `tenant` that follow the id `after`, if they were requested.
@@ -146,8 +118,22 @@ impl CollectionSource {
         if !counts.is_empty() {
             return Some(GroupRule::Activated);
         }
-        let is_grouped = self.client.has_high_latency() && !self.group_pause.lock().takes_page();
-        is_grouped.then_some(GroupRule::Remote)
+        self.client.has_high_latency().then_some(GroupRule::Remote)
+    }
+
+    /// The number of tenants that a group may have now.
+    fn max_tenants(&self, rule: GroupRule) -> usize {
+        match rule {
+            GroupRule::Activated => usize::MAX,
+            GroupRule::Remote => self.client.group_size(1, TENANTS_AT_ONCE),
+        }
+    }
+
+    /// Drops the replies that a finished page has not used.
+    pub(super) fn drop_unused_replies(&self, early: PrefetchedTenantReplies) {
+        if early.rule == Some(GroupRule::Remote) && !early.is_empty() {
+            self.client.shared.group_pause.note_dropped_reply();
+        }
     }
 
     /// The number of objects to request from `tenant` in a group; `None` if its size is unknown.
@@ -178,6 +164,7 @@ impl CollectionSource {
         match early.replies.front() {
             // An earlier tenant of the group has outgrown its count, and has taken the room.
             Some(reply) => reply.limit > room,
+            None if self.max_tenants(GroupRule::Remote) < 2 => false,
             // A small tenant joins the first group of the next page, because two parts would wait alone.
             None => self
                 .objects_to_request(GroupRule::Remote, tenant, &BTreeMap::new())
@@ -186,7 +173,7 @@ impl CollectionSource {
     }
 
     /// Requests the first of `tenants` together, as far as their sizes are known, they end before `until` and fit into
-    /// `room` objects, and adds the replies to `early`. Requests nothing unless there are several.
+    /// `room` objects, and puts the replies into the empty `early`. Requests nothing unless there are several.
     pub(super) async fn prefetch_small_tenants(
         &self,
         early: &mut PrefetchedTenantReplies,
@@ -199,7 +186,7 @@ impl CollectionSource {
             return;
         };
         let mut small = Vec::new();
-        for tenant in tenants.iter().take(rule.max_tenants()) {
+        for tenant in tenants.iter().take(self.max_tenants(rule)) {
             let limit = self.objects_to_request(rule, tenant, counts);
             let is_cut = until.is_some_and(|it| it.tenant == *tenant && it.id != ObjectId::MAX);
             let Some(limit) = limit.filter(|it| *it <= room && !is_cut) else {
@@ -216,15 +203,18 @@ impl CollectionSource {
         let reads = small.into_iter().map(|(tenant, limit)| {
             self.prefetch_small_tenant(tenant, limit, rule.max_reply_bytes(limit, page), counts)
         });
+        let pause = &self.client.shared.group_pause;
+        let _group = (rule == GroupRule::Remote).then(|| pause.open_group());
         let replies = run_tenant_requests_concurrently(reads).await;
 
-        for reply in replies.into_iter().flatten() {
-            if rule == GroupRule::Remote && reply.is_too_large() {
-                early.has_large_objects = true;
-                self.group_pause.lock().begin();
-                break;
+        let mut has_later_arrived = false;
+        for reply in replies.into_iter().flatten().rev() {
+            if rule == GroupRule::Remote && reply.is_worth_replacing(has_later_arrived) {
+                pause.note_dropped_reply();
+                continue;
             }
-            early.replies.push_back(reply);
+            has_later_arrived |= reply.page.is_ok();
+            early.replies.push_front(reply);
         }
     }
 

@@ -180,15 +180,14 @@ async fn a_group_asks_for_no_more_than_its_page_and_the_page_ends_before_a_small
 #[tokio::test]
 async fn large_objects_in_small_tenants_make_no_page_larger_than_without_groups() {
     let budget = Budget::of(1_000, 256 << 10);
-    let scene = Scene::new(FAR, 12, 10).await;
-    scene.enlarge(&scene.tenants[3..], 20_000);
     for plan in [
         ReadPlan::Grpc,
         ReadPlan::Joined,
         ReadPlan::Rest,
         ReadPlan::KeysOverRest,
     ] {
-        let before = scene.sandbox.count("GET", GROUPED);
+        let scene = Scene::new(FAR, 12, 10).await;
+        scene.enlarge(&scene.tenants[3..], 20_000);
         let page = first_page(&scene.counted_source(plan), budget)
             .await
             .unwrap();
@@ -199,13 +198,11 @@ async fn large_objects_in_small_tenants_make_no_page_larger_than_without_groups(
         );
         // The joined plan has two requests for each tenant.
         let groups = if plan == ReadPlan::Joined { 2 } else { 1 };
-        assert_eq!(
-            scene.sandbox.count("GET", GROUPED) - before,
-            12 * groups,
-            "{plan:?}"
-        );
+        assert_eq!(scene.sandbox.count("GET", GROUPED), 12 * groups, "{plan:?}");
+        if plan == ReadPlan::Grpc {
+            scene.assert_complete(&all_pages(&scene.counted_source(plan), budget).await);
+        }
     }
-    scene.assert_complete(&all_pages(&scene.counted_source(ReadPlan::Grpc), budget).await);
 }
 
 #[tokio::test]
@@ -221,17 +218,17 @@ async fn large_objects_in_every_page_spoil_only_one_group() {
     assert_eq!(scene.sandbox.count("GET", GROUPED), 12);
 }
 
-#[test]
-fn each_dropped_group_doubles_the_pause() {
-    let mut pause = super::GroupPause::default();
-    for expected in [0, 8, 16, 32] {
-        let mut paused = 0;
-        for _ in 0..100 {
-            paused += u32::from(pause.takes_page());
-        }
-        assert_eq!(paused, expected);
-        pause.begin();
-    }
+#[tokio::test]
+async fn the_replies_after_too_large_a_one_are_kept_although_the_page_is_full() {
+    let scene = Scene::new(FAR, 6, 10).await;
+    scene.enlarge(&scene.tenants[2..3], 20_000);
+    let source = scene
+        .source(ReadPlan::KeysOverRest)
+        .with_tenant_sizes(|_| Some(10));
+    let page = first_page(&source, Budget::of(1_000, 128 << 10)).await;
+    scene.assert_complete(&[page.unwrap()]);
+    // Each tenant has a page and the proof of its end, and the large one has a dropped reply too.
+    assert_eq!(scene.listings().len(), 2 * 6 + 1);
 }
 
 #[tokio::test]
@@ -287,16 +284,22 @@ async fn a_group_fails_like_its_first_failing_tenant_after_all_its_requests_have
 }
 
 #[tokio::test]
-async fn a_page_keeps_the_tenants_before_a_transient_failure_and_none_after_it() {
-    let scene = Scene::new(FAR, 6, 10).await;
-    let fourth = format!("{GROUPED}include=vector&tenant=t03");
-    let rule = Rule::new("GET", &fourth, When::Always, Fault::Truncate(3));
-    scene.sandbox.faults().add(rule);
-    let page = first_page(&scene.counted_source(ReadPlan::Rest), PAGE)
-        .await
-        .unwrap();
-    assert_eq!((page.keys.len(), page.is_last), (30, false));
-    assert_eq!(page.end, Cursor::After(Key::last_in(&tenant(2))));
+async fn a_failed_tenant_is_read_again_by_itself_only_if_that_keeps_later_replies() {
+    for (failing, objects, listings) in [("t03", 60, 7), ("t05", 50, 6)] {
+        let scene = Scene::new(FAR, 6, 10).await;
+        let path = format!("{GROUPED}include=vector&tenant={failing}");
+        let rule = Rule::new("GET", &path, When::Always, Fault::Truncate(3));
+        scene.sandbox.faults().add(rule);
+        let page = first_page(&scene.counted_source(ReadPlan::Rest), PAGE)
+            .await
+            .unwrap();
+        assert_eq!((page.keys.len(), page.is_last), (objects, objects == 60));
+        assert_eq!(scene.listings().len(), listings);
+
+        // The pause holds for every source of the server.
+        scene.assert_complete(&all_pages(&scene.counted_source(ReadPlan::Rest), PAGE).await);
+        assert_eq!(scene.sandbox.count("GET", GROUPED), 6);
+    }
 }
 
 #[tokio::test]
