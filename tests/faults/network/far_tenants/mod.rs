@@ -3,6 +3,7 @@
 //! The rules of a single page are tested beside `weaviate/read/source/small_tenants.rs`.
 
 mod sweep;
+mod trouble;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
