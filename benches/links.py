@@ -4,6 +4,7 @@
 Starts its own servers on loopback. Needs Linux, nginx and the package weaviate-client; rows with a store need --minio.
 Rows of the group `fast` run one after another and need a release build. Those of `slow` mostly wait, and run side by side.
 Exits with 1 if a job fails or a search misses an object. Speeds are printed beside their goals, and are not judged.
+The rows with tenants also fail if a job needs too many more bytes or time-outs than with --baseline.
 """
 
 import argparse
@@ -21,12 +22,14 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--server", type=Path, required=True, help="the program of a Weaviate server")
     parser.add_argument("--program", type=Path, default="target/release/elysiactl")
+    parser.add_argument("--baseline", type=Path, help="an earlier release, against which the rows with tenants are judged")
     parser.add_argument("--minio", type=Path, help="the program of a MinIO server")
     parser.add_argument("--only", nargs="+", choices=["fast", "slow", *FAST, *SLOW], default=["fast", "slow"])
     parser.add_argument("--objects", type=int, default=100_000, help="for the far rows")
     parser.add_argument("--medium", type=int, default=10_000, help="objects for `replicas` and `thin`")
     parser.add_argument("--few", type=int, default=3_000, help="objects for the slow rows")
     parser.add_argument("--large", type=int, default=12, help="objects of 1 MB for `large`")
+    parser.add_argument("--tenants", type=int, default=96, help="for the rows with tenants")
     parser.add_argument("--sample", type=float, default=10, help="seconds for each measurement of the Python client")
     parser.add_argument("--scale", type=float, default=1, help="makes the far links this much slower and longer")
     parser.add_argument("--port", type=int, default=27800, help="the first of 100 free ports")

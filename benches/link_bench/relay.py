@@ -56,11 +56,15 @@ class Link:
     stall_after: float = math.inf
     # Connections to these ports are closed at once.
     closed_ports: set[int] = field(default_factory=set)
+    # The most connections that a port has at a time. Further ones wait unanswered, or are closed at once.
+    connection_limits: dict[int, int] = field(default_factory=dict)
+    closes_surplus: bool = False
 
     def __post_init__(self) -> None:
         self.wires = Wire(self.megabits), Wire(self.megabits)
         self.listeners: list[socket.socket] = []
         self.ends: set[socket.socket] = set()
+        self.slots = {port: threading.Semaphore(most) for port, most in self.connection_limits.items()}
         self.is_over = threading.Event()
         self.piece = int(min(self.megabits * 4096, 65536))
         self.start_counting()
@@ -70,6 +74,16 @@ class Link:
     def start_counting(self) -> None:
         self.moved, self.began = [0, 0], time.monotonic()
         self.by_second: Counter[int] = Counter()
+        # When each connection began and ended to wait for its turn.
+        self.waits: list[tuple[float, float]] = []
+
+    def time_outs(self, limit: float) -> int:
+        """How often connections have waited for their turn for about this long. Those that waited together count once."""
+        count, last = 0, -math.inf
+        for began, ended in sorted(self.waits):
+            if ended - began > 0.8 * limit and began - last > 0.8 * limit:
+                count, last = count + 1, began
+        return count
 
     def steady_speed(self) -> float:
         """The bytes per second that were counted, without the seconds of their first and last twentieth."""
@@ -112,7 +126,18 @@ class Link:
     def _accept(self, listener: socket.socket, port: int) -> None:
         with listener, suppress(OSError):
             while True:
-                background(self._connect, listener.accept()[0], port)
+                background(self._connect_in_turn, listener.accept()[0], port)
+
+    def _connect_in_turn(self, near: socket.socket, port: int) -> None:
+        slots, began = self.slots.get(port, threading.Semaphore()), time.monotonic()
+        if not slots.acquire(blocking=not self.closes_surplus):
+            near.close()
+            return
+        self.waits.append((began, time.monotonic()))
+        try:
+            self._connect(near, port)
+        finally:
+            slots.release()
 
     def _connect(self, near: socket.socket, port: int) -> None:
         time.sleep(self.round_trip)

@@ -32,6 +32,7 @@ class Trial(ExitStack):
         self.site, self.options, self.row, self.folder = site, site.options, row, site.folder / f"row-{row}"
         self.folder.mkdir()
         self.address, self.link = site.node, Link()
+        self.program: Path = site.options.program
         self.variables = {"PATH": os.environ["PATH"], "HOME": str(self.folder)}
         # Is called in a thread as each job starts.
         self.meanwhile: Callable[[Process], None] = lambda _: None
@@ -82,7 +83,7 @@ class Trial(ExitStack):
         """Runs a command of `col`, and prints its figures. Fails unless it ends with 0."""
         rest, grpc = (f"http://127.0.0.1:{port}" for port in self.address)
         variables = self.variables | {"WEAVIATE_URL": rest, "WEAVIATE_GRPC_URL": grpc}
-        command, peak = [self.options.program.resolve(), "col", *words], 0.0
+        command, peak = [self.program.resolve(), "col", *words], 0.0
         output, log = self.folder / "output", self.folder / "messages"
         self.link.start_counting()
         with output.open("w") as out, log.open("w") as err:
