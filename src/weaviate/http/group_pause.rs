@@ -20,6 +20,7 @@ pub(in crate::weaviate) struct GroupPause(Mutex<PauseState>);
 #[derive(Default)]
 struct PauseState {
     open_groups: usize,
+    has_opened_group: bool,
     /// The number of answers that end the last pause; 0 before the first.
     length: usize,
     /// The number of answers since the last pause began.
@@ -42,7 +43,9 @@ impl GroupPause {
 
     /// Makes every failed request count as trouble of a group, until the result is dropped.
     pub fn open_group(&self) -> OpenGroup<'_> {
-        self.0.lock().open_groups += 1;
+        let mut state = self.0.lock();
+        state.open_groups += 1;
+        state.has_opened_group = true;
         OpenGroup(self)
     }
 
@@ -51,13 +54,16 @@ impl GroupPause {
         state.answers = state.answers.saturating_add(1);
     }
 
-    /// Records a transient failure of any request, which begins a pause if a group is open. Returns true during a pause.
-    pub fn note_failure(&self) -> bool {
+    /// Records a transient failure of any request, which begins a pause if a group is open.
+    pub fn note_failure(&self) {
         let mut state = self.0.lock();
         if state.open_groups > 0 {
             state.begin_unless_paused();
         }
-        state.is_paused()
+    }
+
+    pub fn has_opened_group(&self) -> bool {
+        self.0.lock().has_opened_group
     }
 
     /// Begins a pause, because a reply of a group cannot be used.
@@ -106,7 +112,8 @@ mod tests {
         assert_eq!(pause.group_size(1, 32), 32);
         for length in [128, 256, 512] {
             let _group = pause.open_group();
-            assert!(pause.note_failure() && pause.note_failure());
+            pause.note_failure();
+            pause.note_failure();
             pause.note_dropped_reply();
             assert_eq!(answers_until_groups(&pause), length + 2);
         }
@@ -116,7 +123,7 @@ mod tests {
     fn a_failure_without_a_group_begins_no_pause() {
         let pause = GroupPause::default();
         drop(pause.open_group());
-        assert!(!pause.note_failure());
+        pause.note_failure();
         assert_eq!(pause.group_size(1, 32), 32);
     }
 

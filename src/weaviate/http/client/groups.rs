@@ -73,8 +73,9 @@ impl Client {
 
     /// Tells the pause of groups that a request has failed with a transient error.
     pub(in crate::weaviate) fn note_transient_failure(&self) {
-        // Behind a limit on connections, those that a group has opened would keep later requests out.
-        if self.shared.group_pause.note_failure()
+        self.shared.group_pause.note_failure();
+        // Behind a limit on connections, those of a group would keep later calls out, also if the group has succeeded.
+        if self.shared.group_pause.has_opened_group()
             && let Some(grpc) = self.grpc.get()
         {
             grpc.close_spare_connections();
