@@ -82,6 +82,8 @@ fn a_backup_gets_through_a_link_that_keeps_breaking() {
     world
         .run(&format!("{BACKUP} --transport rest {link}"))
         .succeeds();
+    let grouped = world.sandbox.count("GET", GROUPED);
+    assert!((2..=32).contains(&grouped), "{grouped}");
     assert_archived(&world);
 }
 
@@ -147,17 +149,17 @@ fn the_limit_of_the_server_on_queries_is_not_blamed_on_an_object() {
     let world = world_of_small(1).far_away();
     let reads = "/v1/objects?class=Article&limit=100&";
     let faults = world.sandbox.faults().clone();
-    // The refusals begin with the first whole page.
+    // The refusals begin with the first whole page, and last while it would be halved down to one object and probed.
     world.at_request(1, ("GET", reads), move || {
         faults.add(Rule::new(
             "GET",
             LISTINGS,
-            When::Nth(1..=7),
+            When::Nth(1..=8),
             too_many_queries(),
         ));
     });
     let ended = world.run("col check Article").succeeds();
-    assert_eq!(world.sandbox.faults().struck(0), 7);
+    assert_eq!(world.sandbox.faults().struck(0), 8);
     assert!(!ended.has("cannot return"), "{ended:#?}");
     ended.assert_has("10 objects");
 }
@@ -218,10 +220,10 @@ fn pages_and_groups_grow_again_after_time_outs() {
 
     world
         .run("col backup Article --workers 1 --batch-size 32")
-        .succeeds();
+        .succeeds()
+        .assert_has("800 objects");
     // A halved page has room for two tenants.
     assert!(pages.most_requests() > 2, "{}", pages.most_requests());
-    assert_archived(&world);
 }
 
 /// Cuts the first request of this kind in a job on `Copy`, and returns how many of them the server has at the same time
