@@ -149,17 +149,20 @@ fn the_limit_of_the_server_on_queries_is_not_blamed_on_an_object() {
     let world = world_of_small(1).far_away();
     let reads = "/v1/objects?class=Article&limit=100&";
     let faults = world.sandbox.faults().clone();
-    // The refusals begin with the first whole page, and last while it would be halved down to one object and probed.
+    // The refusals begin with the first whole page.
     world.at_request(1, ("GET", reads), move || {
         faults.add(Rule::new(
             "GET",
             LISTINGS,
-            When::Nth(1..=8),
+            When::Nth(1..=3),
             too_many_queries(),
         ));
     });
     let ended = world.run("col check Article").succeeds();
-    assert_eq!(world.sandbox.faults().struck(0), 8);
+    assert_eq!(world.sandbox.faults().struck(0), 3);
+    // The search for an unreadable object would halve the page.
+    let halved = "/v1/objects?class=Article&limit=50&";
+    assert_eq!(world.sandbox.count("GET", halved), 0);
     assert!(!ended.has("cannot return"), "{ended:#?}");
     ended.assert_has("10 objects");
 }
