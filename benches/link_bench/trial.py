@@ -83,7 +83,7 @@ class Trial(ExitStack):
         """Runs a command of `col`, and prints its figures. Fails unless it ends with 0."""
         rest, grpc = (f"http://127.0.0.1:{port}" for port in self.address)
         variables = self.variables | {"WEAVIATE_URL": rest, "WEAVIATE_GRPC_URL": grpc}
-        command, peak = [self.program.resolve(), "col", *words], 0.0
+        command, peak = [str(self.program.resolve()), "col", *words], 0.0
         output, log = self.folder / "output", self.folder / "messages"
         self.link.start_counting()
         with output.open("w") as out, log.open("w") as err:
