@@ -77,7 +77,7 @@ pub(crate) use replicas::options::{Consistency, Replicas};
 pub(crate) use replicas::spread::ObjectChangeKind;
 pub(crate) use replicas::state::Evidence;
 pub(crate) use write::lookout::ConcurrentWriteLookout;
-pub(crate) use write::outcomes::is_refused_by_model;
+pub(crate) use write::model_errors::is_refused_by_model;
 pub(crate) use write::reasons::is_search_length_mismatch;
 pub use write::reasons::{Reason, reason_of};
 pub use write::request::Requirements;

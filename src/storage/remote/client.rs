@@ -1,4 +1,5 @@
-//! The client of a bucket. It stops using a feature when an S3-compatible store turns out to lack it.
+//! The client of a bucket. It stops using a feature when an S3-compatible store turns out to lack it, replaces
+//! credentials that have expired, and confirms a "not found" that may be a gateway's.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +11,7 @@ use super::address::{Bucket, BucketAddress, S3Features};
 use super::meaning::{self, StoreOperation};
 use super::reply::{RefusalReason, StoreErrorReply};
 use super::service::ObjectStoreProvider;
+use super::{foreign_replies, lost_route};
 use crate::error::Result;
 use crate::sync::Mutex;
 
@@ -59,8 +61,8 @@ impl BucketClient {
         self.current.lock().bucket.clone()
     }
 
-    /// Sends a request to the bucket. For S3, repeats it at once with a new client if the store lacks a feature that
-    /// the request used, or if the refused credentials have been renewed since. `doing` begins the message of an error.
+    /// Sends a request to the bucket, and repeats it at once if a new client may fare better: one without a feature that
+    /// the store lacks, or with new credentials. `doing` begins the message of an error.
     pub async fn send_with_fallbacks<T, F>(
         &self,
         action: StoreOperation,
@@ -72,42 +74,97 @@ impl BucketClient {
     {
         let service = self.address.service;
         let has_served = &HAS_REQUEST_SUCCEEDED[service as usize];
+        let mut has_new_token = false;
         loop {
-            let ConfiguredClient {
-                bucket,
-                features,
-                credentials,
-            } = self.current.lock().clone();
-            let cause = match request(bucket).await {
+            let used = self.current.lock().clone();
+            let outcome = self.send_confirming_absence(&used.bucket, doing, &request);
+            let cause = match outcome.await? {
                 Ok(value) => {
                     has_served.store(true, Ordering::Relaxed);
                     return Ok(value);
                 }
                 Err(cause) => cause,
             };
-            let fewer = without_refused_features(features, action, &cause);
-            // MinIO calls expired credentials unknown, and denies revoked ones.
-            let has_expired = |it: StoreErrorReply| {
-                matches!(
-                    it.refusal_reason(),
-                    RefusalReason::ExpiredToken
-                        | RefusalReason::WrongCredentials
-                        | RefusalReason::Denied
-                )
-            };
-            let is_renewed = StoreErrorReply::from_client_error(&cause).is_some_and(has_expired)
-                && self
-                    .address
-                    .profile_credentials_hash()
-                    .is_some_and(|now| Some(now) != credentials);
-            if service != ObjectStoreProvider::S3 || fewer == features && !is_renewed {
-                let has_served = has_served.load(Ordering::Relaxed);
-                return Err(meaning::convert_store_error(
-                    cause, doing, action, service, has_served,
-                ));
+
+            let has_served = has_served.load(Ordering::Relaxed);
+            if service == ObjectStoreProvider::S3 {
+                if self.adapt_s3_client(&used, action, &cause)? {
+                    continue;
+                }
+            } else if has_served && !has_new_token && self.replace_refused_token(&used, &cause) {
+                has_new_token = true;
+                continue;
             }
-            *self.current.lock() = ConfiguredClient::open(&self.address, fewer)?;
+            return Err(meaning::convert_store_error(
+                cause, doing, action, service, has_served,
+            ));
         }
+    }
+
+    /// Sends a request and returns its outcome. Fails if a gateway has lost its route to the store. After any other
+    /// foreign 404, the request is sent once more, because the route may have come back just before it was checked.
+    async fn send_confirming_absence<T, F>(
+        &self,
+        bucket: &Arc<dyn Bucket>,
+        doing: &str,
+        request: &impl Fn(Arc<dyn ObjectStore>) -> F,
+    ) -> Result<object_store::Result<T>>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        let store: Arc<dyn ObjectStore> = bucket.clone();
+        let first = foreign_replies::watch(request(store.clone())).await;
+        if first.has_foreign_not_found && lost_route::has_bucket_served(&self.address) {
+            lost_route::fail_if_listing_is_lost(&**bucket, &self.address, doing).await?;
+            return Ok(request(store).await);
+        }
+        if first.outcome.is_ok() && !first.has_foreign_not_found {
+            lost_route::record_serving_bucket(&self.address);
+        }
+        Ok(first.outcome)
+    }
+
+    /// Replaces the client of S3 if the store lacks a feature that it has `used`, or if its refused credentials have been
+    /// renewed since. Returns false if a new client would fail for the same `cause`.
+    fn adapt_s3_client(
+        &self,
+        used: &ConfiguredClient,
+        action: StoreOperation,
+        cause: &Cause,
+    ) -> Result<bool> {
+        let fewer = without_refused_features(used.features, action, cause);
+        // MinIO calls expired credentials unknown, and denies revoked ones.
+        let has_expired = |it: StoreErrorReply| {
+            it.refuses_credentials() || it.refusal_reason() == RefusalReason::Denied
+        };
+        let is_renewed = StoreErrorReply::from_client_error(cause).is_some_and(has_expired)
+            && self
+                .address
+                .profile_credentials_hash()
+                .is_some_and(|now| Some(now) != used.credentials);
+        if fewer == used.features && !is_renewed {
+            return Ok(false);
+        }
+        *self.current.lock() = ConfiguredClient::open(&self.address, fewer)?;
+        Ok(true)
+    }
+
+    /// Replaces the client that was `used` if the store has refused its token, and returns true if there is a new one.
+    /// A client counts the age of its token without the time in which the machine sleeps, so it keeps an expired one.
+    fn replace_refused_token(&self, used: &ConfiguredClient, cause: &Cause) -> bool {
+        if !StoreErrorReply::from_client_error(cause).is_some_and(|it| it.refuses_credentials()) {
+            return false;
+        }
+        let mut current = self.current.lock();
+        // Requests that are refused together share one new client.
+        if Arc::ptr_eq(&current.bucket, &used.bucket) {
+            // Without a new client, the refusal is the error to report.
+            let Ok(new) = ConfiguredClient::open(&self.address, used.features) else {
+                return false;
+            };
+            *current = new;
+        }
+        true
     }
 }
 

@@ -89,7 +89,7 @@ fn error_from_reply(
         code => format!(" ({code})"),
     };
     let error = |kind, why: &str| Error::new(kind, format!("{doing}: {why}{code}"));
-    let answered = format!("the store answered with status {}", reply.status);
+    let answered = format!("{} answered with status {}", reply.sender(), reply.status);
     let refusal = match action {
         StoreOperation::Read | StoreOperation::List => Kind::SourceRefused,
         StoreOperation::Write | StoreOperation::Remove => Kind::TargetRefused,
@@ -126,6 +126,9 @@ fn error_from_reply(
             .with_hint(format!(
                 "check the credentials in the environment, such as {credentials}; temporary ones may have expired"
             )),
+        RefusalReason::RefusedLogin => {
+            error(Kind::Unauthorised, "the login is not accepted").with_hint(service.login_hint())
+        }
         RefusalReason::Denied => error(Kind::Unauthorised, "the credentials do not allow it")
             .with_hint(permission_hint(action, service)),
         RefusalReason::Locked => error(Kind::TargetRefused, "the store has locked the object").with_hint(
@@ -278,6 +281,25 @@ mod tests {
             let names_credentials = error.message().contains("no credentials were found");
             assert_eq!(names_credentials, hint.starts_with("set"), "{error}");
         }
+    }
+
+    #[test]
+    fn an_expired_login_of_gcloud_is_named_with_its_remedy() {
+        let text = r#"Error performing token request: Server returned non-2xx status code: 400 Bad Request: {
+            "error": "invalid_grant", "error_description": "reauth related error (invalid_rapt)"}"#;
+        let cause = Cause::Generic {
+            store: "GCS",
+            source: text.into(),
+        };
+        let service = ObjectStoreProvider::Google;
+        let error = convert_store_error(cause, "cannot list", StoreOperation::List, service, true);
+        assert_eq!(
+            (error.kind(), error.reaction()),
+            (Kind::Unauthorised, Reaction::Permanent)
+        );
+        assert!(error.message().ends_with("(invalid_grant)"), "{error}");
+        assert!(error.source().unwrap().to_string().contains("invalid_rapt"));
+        assert!(error.hint().unwrap().contains("gcloud auth"));
     }
 
     #[test]

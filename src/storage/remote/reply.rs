@@ -23,6 +23,8 @@ pub(super) struct StoreErrorReply {
     pub details: String,
     /// The region of the bucket, if the store names it.
     pub region: String,
+    /// True if the reply is not the store's, but that of the service which issues its tokens.
+    pub is_of_token_service: bool,
 }
 
 /// Why a store refuses a request.
@@ -33,6 +35,8 @@ pub(super) enum RefusalReason {
     WrongClock,
     WrongRegion,
     WrongCredentials,
+    /// The service for tokens does not accept the login, for example because it has expired.
+    RefusedLogin,
     /// The credentials are known, and do not allow the request.
     Denied,
     /// Object Lock, a retention policy or a legal hold.
@@ -88,7 +92,8 @@ const CODES_BY_REASON: [(RefusalReason, &str); 11] = [
     (
         RefusalReason::Transient,
         "InternalError SlowDown ServiceUnavailable RequestTimeout OperationAborted IncompleteBody KMS.ThrottlingException \
-         IDPCommunicationError Throttling BadDigest Md5Mismatch XAmzContentSHA256Mismatch XAmzContentChecksumMismatch",
+         IDPCommunicationError Throttling BadDigest Md5Mismatch XAmzContentSHA256Mismatch XAmzContentChecksumMismatch \
+         ConditionalRequestConflict temporarily_unavailable",
     ),
 ];
 
@@ -148,11 +153,14 @@ impl StoreErrorReply {
     }
 
     fn parse(text: &str) -> Option<StoreErrorReply> {
-        if let Some((_, rest)) = text.split_once("status code: ") {
-            return Some(StoreErrorReply::from_status_and_body(
-                rest.get(..3)?.parse().ok()?,
-                rest,
-            ));
+        if let Some((request, rest)) = text.split_once("status code: ") {
+            let status = rest.get(..3)?.parse().ok()?;
+            if request.contains("Error performing token request")
+                && let Some(reply) = StoreErrorReply::from_token_service(status, rest)
+            {
+                return Some(reply);
+            }
+            return Some(StoreErrorReply::from_status_and_body(status, rest));
         }
         if let Some((_, body)) = text.split_once("returned error response: ") {
             return Some(StoreErrorReply::from_status_and_body(200, body));
@@ -181,7 +189,21 @@ impl StoreErrorReply {
             message: element("Message").unwrap_or_default(),
             details: details.unwrap_or_default(),
             region: element("Region").unwrap_or_default(),
+            is_of_token_service: false,
         }
+    }
+
+    /// Reads the JSON with which a service for tokens refuses a request (RFC 6749, 5.2); `None` for any other text.
+    fn from_token_service(status: u16, text: &str) -> Option<StoreErrorReply> {
+        let body: serde_json::Value = serde_json::from_str(&text[text.find('{')?..]).ok()?;
+        let description = body["error_description"].as_str().unwrap_or_default();
+        Some(StoreErrorReply {
+            status,
+            code: first_line_unescaped(body["error"].as_str()?),
+            message: first_line_unescaped(description),
+            is_of_token_service: true,
+            ..StoreErrorReply::default()
+        })
     }
 
     pub fn refusal_reason(&self) -> RefusalReason {
@@ -191,6 +213,9 @@ impl StoreErrorReply {
         }
         if matches!(self.status, 408 | 429 | 500 | 502..) {
             return RefusalReason::Transient;
+        }
+        if self.is_of_token_service {
+            return RefusalReason::RefusedLogin;
         }
         let is_said = |phrases: &[&str]| phrases.iter().any(|phrase| self.mentions(phrase));
         if let Some((trouble, _)) = PHRASES_BY_REASON
@@ -205,6 +230,23 @@ impl StoreErrorReply {
             (401, _) | (_, "AuthenticationFailed") => RefusalReason::WrongCredentials,
             (403, _) | (_, "AccessDenied") => RefusalReason::Denied,
             _ => RefusalReason::Unknown,
+        }
+    }
+
+    /// True if the store calls the credentials expired or unknown.
+    pub fn refuses_credentials(&self) -> bool {
+        matches!(
+            self.refusal_reason(),
+            RefusalReason::ExpiredToken | RefusalReason::WrongCredentials
+        )
+    }
+
+    /// Who has answered, for a message.
+    pub fn sender(&self) -> &'static str {
+        if self.is_of_token_service {
+            "the service for tokens"
+        } else {
+            "the store"
         }
     }
 
@@ -232,7 +274,7 @@ fn first_line_unescaped(text: &str) -> String {
 
 impl fmt::Display for StoreErrorReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the store answered with status {}", self.status)?;
+        write!(f, "{} answered with status {}", self.sender(), self.status)?;
         if !self.code.is_empty() {
             write!(f, " and code {}", self.code)?;
         }
@@ -254,7 +296,8 @@ pub(super) fn causes(error: &dyn Error) -> impl Iterator<Item = &(dyn Error + 's
 mod tests {
     use super::*;
 
-    const REFUSALS: [&str; 3] = [
+    const REFUSALS: [&str; 4] = [
+        r#"Error performing token request: status code: 400 Bad Request: {"error":"invalid_grant","error_description":"a\nb"}"#,
         "status code: 403 Forbidden: <Error><Code>AccessDenied</Code><Message>it&#39;s\nno</Message><Region>r</Region></Error>",
         "returned error response: <Code>InternalError</Code><Details>legal hold</Details>",
         "DeleteObjects request failed for key a: is immutable (code: 409)",

@@ -48,6 +48,21 @@ impl ObjectStoreProvider {
         }
     }
 
+    /// The hint for a login that the service for tokens does not accept.
+    pub fn login_hint(self) -> &'static str {
+        match self {
+            ObjectStoreProvider::S3 => "log in again, then resume",
+            ObjectStoreProvider::Google => {
+                "run `gcloud auth application-default login`, or set GOOGLE_APPLICATION_CREDENTIALS to the key of a \
+                 service account, then resume"
+            }
+            ObjectStoreProvider::Azure => {
+                "check AZURE_TENANT_ID and AZURE_CLIENT_ID, and renew AZURE_CLIENT_SECRET or the token in \
+                 AZURE_FEDERATED_TOKEN_FILE if it has expired, then resume"
+            }
+        }
+    }
+
     /// The hint that tells the user how to bring an object back from this provider's cold storage.
     pub fn cold_storage_hint(self) -> &'static str {
         match self {

@@ -21,8 +21,8 @@ use object_store::client::{
 use object_store::{ClientConfigKey, ClientOptions};
 use secrecy::ExposeSecret as _;
 
-use super::listing;
 use super::reply::StoreErrorReply;
+use super::{foreign_replies, listing};
 use crate::proxy::{self, Proxy};
 use crate::retry::Route;
 use crate::sync::Mutex;
@@ -93,7 +93,8 @@ impl HttpService for Transport {
         Self: 'call,
     {
         Box::pin(async move {
-            if request.method() == Method::PUT {
+            let is_write = request.method() == Method::PUT;
+            if is_write {
                 self.add_checksum(&mut request).await?;
                 close_connection_after_probe(&mut request);
             }
@@ -104,6 +105,7 @@ impl HttpService for Transport {
                 None => self.client_for(&request, false)?.execute(request).await?,
             };
             Route::Store.note_data();
+            foreign_replies::note_reply(is_write, response.status(), response.headers());
             if response.status() == StatusCode::MOVED_PERMANENTLY {
                 let region = header_text(response.headers(), "x-amz-bucket-region");
                 return Err(to_http_error(StoreErrorReply {

@@ -13,6 +13,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
 use crate::weaviate::http::text::{is_read_only, sanitize_and_truncate};
 use crate::weaviate::http::tls::TlsProblem;
+use crate::weaviate::http::web_page::FIREWALL_HINT;
 
 impl Client {
     /// Converts the status of a failed gRPC call to an error, by its code. Where the server uses the same code for
@@ -58,7 +59,7 @@ impl Client {
                 format!("{address} does not allow this: {said}"),
             )
             .with_reaction(Reaction::Forbidden)
-            .with_hint(self.permissions_hint()),
+            .with_hint(self.denied_call_hint(address, status)),
             Code::ResourceExhausted if !status.details().is_empty() => {
                 refused("has reached a usage limit")
                     .of_object_limit(String::from_utf8_lossy(status.details()).contains("objects"))
@@ -93,6 +94,15 @@ impl Client {
                 None => refused("refused"),
             },
             _ => refused("refused"),
+        }
+    }
+
+    /// The hint for a call that is not allowed. A gateway that has passed on other calls does not refuse the key.
+    fn denied_call_hint(&self, address: &str, status: &Status) -> String {
+        if gateway_status(status).is_some() && certificates::has_address_worked_before(address) {
+            FIREWALL_HINT.to_owned()
+        } else {
+            self.permissions_hint()
         }
     }
 

@@ -13,7 +13,9 @@ use crate::weaviate::http::reply::{Reply, means_timed_out, means_unavailable};
 use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::transfer::TransferError;
-use crate::weaviate::http::web_page::describe as describe_page;
+use crate::weaviate::http::web_page::{
+    CLOSED_GATEWAY_HINT, FIREWALL_HINT, describe as describe_page,
+};
 
 const LOST_CONNECTION_PREFIX: &str = "lost the connection to";
 const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
@@ -79,7 +81,7 @@ impl Client {
             .with_hint(self.credentials_hint(&said)),
             403 => Error::new(Kind::Unauthorised, message("does not allow this"))
                 .with_reaction(Reaction::Forbidden)
-                .with_hint(self.permissions_hint()),
+                .with_hint(self.forbidden_hint(&reply)),
             300..=399 => self.refusal_error(message("redirects elsewhere")).with_hint(
                 "pass the final address with --url; redirects are not followed, to protect the key",
             ),
@@ -104,6 +106,25 @@ impl Client {
             501 | 505..=599 => self.refusal_error(message("failed")),
             _ => return Ok(reply),
         })
+    }
+
+    /// The hint for status 403. Weaviate sends no web pages, so no permission of its key helps against one.
+    fn forbidden_hint(&self, reply: &Reply) -> String {
+        if describe_page(&reply.body_prefix_text()).is_none() {
+            self.permissions_hint()
+        } else if self.shared.routes.has_rest.load(Ordering::Relaxed) {
+            FIREWALL_HINT.to_owned()
+        } else {
+            CLOSED_GATEWAY_HINT.to_owned()
+        }
+    }
+
+    /// The error for a gateway that diverts all requests to a page for a login or for maintenance.
+    pub(super) fn diverted_error(&self, reply: &Reply) -> Error {
+        self.unavailable_error(reply).with_hint(
+            "a gateway answers in place of the server; log in to the network if it asks for that, or wait \
+             until the server is back, then resume; if the server has moved, pass its new address with --url",
+        )
     }
 
     /// The error for a refusal by this server. Its kind tells whether the server is the source or the target.

@@ -82,6 +82,11 @@ impl Reply {
             && !serde_json::from_slice(&self.body).is_ok_and(is_of_server)
     }
 
+    /// True for a redirect, and for the status with which a network asks for a login.
+    pub fn is_diversion(&self) -> bool {
+        self.status.is_redirection() || self.status == StatusCode::NETWORK_AUTHENTICATION_REQUIRED
+    }
+
     /// True if the reply reports a limit on what the server may hold. Waiting does not help then.
     pub fn is_usage_limit(&self) -> bool {
         self.body_prefix_text().contains("USAGE_LIMIT_EXCEEDED")

@@ -3,6 +3,13 @@
 
 use crate::weaviate::http::text::sanitize_and_truncate;
 
+/// The hint for a gateway's own 403 on a way that has worked.
+pub(in crate::weaviate) const FIREWALL_HINT: &str = "a firewall may refuse a request for its content or its size; \
+     try a smaller --batch-size, or a direct address of the server";
+/// The hint for a gateway's own 403 at the first contact.
+pub(super) const CLOSED_GATEWAY_HINT: &str = "check that the gateway or firewall admits this machine and its credentials, \
+     or use a direct address of the server";
+
 /// A description of the page; `None` if the text is not an HTML page.
 pub(in crate::weaviate) fn describe(text: &str) -> Option<String> {
     let start: String = text.trim_start().chars().take(4_096).collect();

@@ -9,6 +9,7 @@ use crate::pipe::server_time;
 use crate::weaviate::checks::unloaded::UnloadedPart;
 use crate::weaviate::http::text::sanitize_and_truncate;
 use crate::weaviate::wire::protobuf::{ProtobufFields, WireValue, malformed};
+use crate::weaviate::write::model_errors::is_model_busy;
 
 /// The server's result for an object.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,61 +63,6 @@ const TRANSIENT_ERROR_TEXTS: [&str; 12] = [
     "request not found",
 ];
 
-/// The server writes these texts before the message of a vectorizer module, or of the service that the module uses.
-const MODULE_ERROR_PREFIXES: [&str; 7] = [
-    "vectorize",
-    "update vector",
-    "connection to ",
-    "connection to: ",
-    "send POST request",
-    "remote client",
-    "API failed",
-];
-
-/// Texts about a module or its service that did not respond in time.
-const MODULE_NO_ANSWER_TEXTS: [&str; 7] = [
-    "Client.Timeout exceeded",
-    "deadline exceeded",
-    "i/o timeout",
-    "connection refused",
-    "connection reset",
-    "broken pipe",
-    ": EOF",
-];
-
-/// True if a module could not compute a vector at the moment, because its service is busy, failed or does not
-/// respond. A refused key, or an object that the service does not accept, is a permanent failure.
-fn is_module_busy(reason: &str) -> bool {
-    if !MODULE_ERROR_PREFIXES
-        .iter()
-        .any(|words| reason.contains(words))
-    {
-        return false;
-    }
-    match http_status_in_text(reason) {
-        Some(status) => matches!(status, 408 | 429 | 500..=599),
-        None => MODULE_NO_ANSWER_TEXTS
-            .iter()
-            .any(|words| reason.contains(words)),
-    }
-}
-
-/// Texts about a request that a module's service has answered with an error. Ollama's has no status.
-const MODULE_REFUSAL_TEXTS: [&str; 3] = [
-    "failed to vectorize batch",
-    "API failed with error",
-    "failed with status",
-];
-
-/// True if a model may have refused a request because of a text in it. The server sends texts in groups and gives the
-/// error to each object of the group, so the object with this `reason` may be innocent.
-pub(crate) fn is_refused_by_model(reason: &str) -> bool {
-    MODULE_REFUSAL_TEXTS
-        .iter()
-        .any(|words| reason.contains(words))
-        && matches!(http_status_in_text(reason), None | Some(400 | 413 | 422))
-}
-
 /// The error for a module that has no API key. No other object would get a vector either.
 fn missing_module_key_error(reason: &str) -> Option<Error> {
     if !reason.contains("no api key found") {
@@ -130,18 +76,6 @@ fn missing_module_key_error(reason: &str) -> Option<Error> {
          {header}=@<FILE>; a copy that names its target by --target-url or a profile takes \
          --target-header instead"
     )))
-}
-
-/// The first HTTP status in a text such as `failed with status: 429`.
-fn http_status_in_text(text: &str) -> Option<u16> {
-    text.match_indices("status").find_map(|(at, word)| {
-        let after = text[at + word.len()..].trim_start_matches([' ', ':', '=', '_']);
-        let after = after.strip_prefix("code").unwrap_or(after);
-        let after = after.trim_start_matches([' ', ':', '=']);
-        let digits = after.bytes().take_while(u8::is_ascii_digit).count();
-        let status = after[..digits].parse().ok()?;
-        (100..=599).contains(&status).then_some(status)
-    })
 }
 
 /// The transient error for a batch with objects that must be sent again later. `key_at` returns the key of the object at
@@ -257,7 +191,7 @@ fn rejection_or_transient_error(reason: String) -> Result<ObjectWriteOutcome> {
     if let Some(error) = missing_module_key_error(&reason) {
         return Err(error);
     }
-    if is_module_busy(&reason) {
+    if is_model_busy(&reason) {
         return Ok(ObjectWriteOutcome::Postponed(reason));
     }
     if reason.contains("objects count limit of") {
@@ -396,30 +330,6 @@ mod tests {
         ] {
             let error = outcomes_from_grpc_reply(&failures(&[(0, reason)]), 9).unwrap_err();
             assert!(error.is_transient(), "{reason}");
-        }
-    }
-
-    #[test]
-    fn a_model_refuses_a_text_unless_the_status_names_another_cause() {
-        for (reason, expected) in [
-            ("failed to vectorize batch of objects: too long", true),
-            ("connection to Ollama API failed with error: too long", true),
-            (
-                "connection to Cohere failed with status: 400 error: x",
-                true,
-            ),
-            ("connection to Cohere failed with status: 413", true),
-            (
-                "connection to Cohere failed with status: 401 error: x",
-                false,
-            ),
-            (
-                "connection to Cohere failed with status: 404 error: x",
-                false,
-            ),
-            ("no such prop with name 'status' found in class 'A'", false),
-        ] {
-            assert_eq!(is_refused_by_model(reason), expected, "{reason}");
         }
     }
 

@@ -4,6 +4,7 @@
 mod activations;
 mod answers;
 mod away;
+mod busy;
 mod calls;
 mod certificates;
 mod compression;

@@ -1,7 +1,7 @@
 //! Sends a request over REST and reads its reply up to a maximum size.
 //!
 //! A request is repeated only if a limit has refused it, once after status 401 if there is a new key, and once to
-//! confirm a 404 that may be from a gateway.
+//! confirm a 404 or a redirect that may be from a gateway.
 //! Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
 //! because they could send the key to another host.
 
@@ -157,6 +157,10 @@ impl Client {
                 let reply = reply.await?;
                 let limit = reply.rate_limit_signal();
                 pass.release_and_adjust_throttle(limit);
+                if reply.is_diversion() && self.shared.routes.has_rest.load(Ordering::Relaxed) {
+                    return erased(self.confirm_diversion(method, path, body, patience, reply))
+                        .await;
+                }
                 let Some(limit) = limit else {
                     return Ok(reply);
                 };
@@ -171,6 +175,26 @@ impl Client {
             }
         })
         .await
+    }
+
+    /// Judges a request that a gateway has `diverted` although the server has answered before. That is an outage unless
+    /// the server still tells its version. Then the request is sent once more, because either the outage has just ended,
+    /// or the gateway always diverts this route.
+    async fn confirm_diversion(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<Bytes>,
+        patience: TimeoutKind,
+        diverted: Reply,
+    ) -> Result<Reply> {
+        let meta = self
+            .send_request_once(&Method::GET, "meta", None, TimeoutKind::Read)
+            .await?;
+        if !meta.status.is_success() || meta.has_non_json_body() {
+            return Err(self.diverted_error(&diverted));
+        }
+        self.send_request_once(method, path, body, patience).await
     }
 
     async fn send_request_once(
