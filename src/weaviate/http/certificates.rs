@@ -25,7 +25,7 @@ pub(in crate::weaviate) fn record_working_address(address: &str) {
     }
 }
 
-fn has_address_worked_before(address: &str) -> bool {
+pub(in crate::weaviate) fn has_address_worked_before(address: &str) -> bool {
     WORKING_ADDRESSES.lock().contains(address)
 }
 

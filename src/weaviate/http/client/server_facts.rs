@@ -54,10 +54,6 @@ impl AnsweredRoutes {
         self.methods.fetch_or(1 << method as u8, Ordering::Relaxed);
     }
 
-    pub fn has_any_method(&self) -> bool {
-        self.methods.load(Ordering::Relaxed) != 0
-    }
-
     pub fn has(&self, method: Method) -> bool {
         self.methods.load(Ordering::Relaxed) & (1 << method as u8) != 0
     }
