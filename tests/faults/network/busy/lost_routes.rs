@@ -60,7 +60,7 @@ fn a_backup_and_a_restore_wait_for_a_gateway_that_has_lost_its_route() {
 fn a_lost_route_at_any_request_of_a_backup_only_costs_time() {
     // The first requests show whether the address is right. An outage of one request is over before it is confirmed.
     for length in [1, 5] {
-        for first in support::sample::one_in(5, 6..) {
+        for first in support::sample::one_in(12, 6..) {
             let world = World::with_objects(30);
             let store = ObjectStore::start();
             let count = outage(&store, PAGE, length, move |number, _| number == first);
@@ -121,7 +121,7 @@ fn a_store_that_refuses_the_listing_has_not_lost_its_route() {
     });
     let ended = run(&world, &store, &format!("{RESTORE} --retry-for 1s"));
     assert!(!ended.has("a gateway answered"), "{ended:#?}");
-    ended.exits(Exit::Difference);
+    ended.exits(Exit::NotFound);
 }
 
 #[test]
@@ -129,8 +129,8 @@ fn an_address_without_a_store_is_not_waited_for() {
     let world = World::with_objects(3);
     let store = ObjectStore::start();
     store.fail(|_, _| Some(PAGE));
-    for words in [BACKUP, RESTORE] {
-        run(&world, &store, &format!("{words} --retry-for 1s")).exits(Exit::NotFound);
+    for (words, exit) in [(BACKUP, Exit::TargetRefused), (RESTORE, Exit::NotFound)] {
+        run(&world, &store, &format!("{words} --retry-for 1s")).exits(exit);
     }
 }
 

@@ -30,9 +30,12 @@ fn refusing(texts: &[&'static str]) -> World {
 
 #[test]
 fn a_busy_model_is_waited_for_whatever_its_module_calls_that() {
-    let world = refusing(&BUSY);
+    // Over REST, all objects are in the first request.
+    let world = refusing(&BUSY).over_rest();
     let running = world.start("col copy Article Copy --workers 1 -v");
-    running.says(&format!("{WAITING} of {} objects", BUSY.len()));
+    let said = running.says(" now: ");
+    let all_wait = format!("{WAITING} of {} objects", BUSY.len());
+    assert!(said.contains(&all_wait), "{said}");
     for position in 0..BUSY.len() {
         let id = sample_id("Article", 1, position);
         world.sandbox.faults().clear_object(id);

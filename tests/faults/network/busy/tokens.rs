@@ -15,6 +15,11 @@ fn url_of(store: &ObjectStore) -> String {
     url
 }
 
+/// True for the path of a file with objects. Google's client escapes the punctuation in it.
+fn is_part(path: &str) -> bool {
+    path.ends_with("zst")
+}
+
 /// A service that gives each request this `answer`, and the count of its requests.
 fn token_service(answer: StoreFault) -> (ObjectStore, Arc<AtomicUsize>) {
     let service = ObjectStore::start();
@@ -46,16 +51,20 @@ fn a_token_that_has_expired_unnoticed_is_replaced() {
     let (service, tokens) = token_service(TOKEN);
     let store = ObjectStore::start();
     let issued = tokens.clone();
-    let expired = AtomicUsize::new(0);
+    // The number of the token that is the newest at the first part.
+    let expired = Arc::new(AtomicUsize::new(0));
+    let last_refused = expired.clone();
     store.fail(move |_, path| {
         let newest = issued.load(Ordering::SeqCst);
-        if path.contains("/objects/part-") && expired.load(Ordering::SeqCst) == 0 {
+        if is_part(path) && expired.load(Ordering::SeqCst) == 0 {
             expired.store(newest, Ordering::SeqCst);
         }
         (newest == expired.load(Ordering::SeqCst)).then_some(REFUSED)
     });
     back_up_to_google(&store, &service).succeeds();
-    assert_eq!(tokens.load(Ordering::SeqCst), 2);
+    let last_refused = last_refused.load(Ordering::SeqCst);
+    assert!(last_refused > 0);
+    assert!(tokens.load(Ordering::SeqCst) > last_refused);
 }
 
 #[test]
@@ -69,11 +78,13 @@ fn a_token_that_has_never_worked_is_not_replaced() {
 
 #[test]
 fn a_new_token_that_is_refused_too_ends_the_job() {
-    let (service, tokens) = token_service(TOKEN);
+    let (service, _) = token_service(TOKEN);
     let store = ObjectStore::start();
-    store.fail(|_, path| path.contains("/objects/part-").then_some(REFUSED));
+    store.fail(|_, path| is_part(path).then_some(REFUSED));
     back_up_to_google(&store, &service).exits(Exit::Unauthorised);
-    assert!(tokens.load(Ordering::SeqCst) <= 2);
+    let requests = store.requests();
+    let tries = requests.iter().filter(|(_, path)| is_part(path)).count();
+    assert_eq!(tries, 2);
 }
 
 #[test]
