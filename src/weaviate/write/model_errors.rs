@@ -14,9 +14,8 @@ const MODULE_ERROR_PREFIXES: [&str; 7] = [
     "API failed",
 ];
 
-/// The starts of the messages that modules return without one of [`MODULE_ERROR_PREFIXES`]. They count only at the
-/// start, because the rejection of an invalid object may quote any text.
-const BARE_MESSAGE_STARTS: [&str; 10] = [
+/// Texts in the messages that modules return without one of [`MODULE_ERROR_PREFIXES`].
+const MODULE_MESSAGE_TEXTS: [&str; 10] = [
     "Weaviate embed API error",
     "failed to parse vectorization ",
     "failed with status",
@@ -81,7 +80,7 @@ const STATUS_LABELS: [&str; 3] = ["status", "StatusCode", "Weaviate embed API er
 /// respond. A refused key, or an object that the service does not accept, is a permanent failure.
 pub(super) fn is_model_busy(reason: &str) -> bool {
     let has_prefix = contains_any(reason, &MODULE_ERROR_PREFIXES);
-    if !has_prefix && !BARE_MESSAGE_STARTS.iter().any(|it| reason.starts_with(it)) {
+    if !has_prefix && !has_words_of_module(reason) {
         return false;
     }
     match http_status_in_text(reason) {
@@ -105,6 +104,14 @@ pub(crate) fn is_refused_by_model(reason: &str) -> bool {
             Some(status) => matches!(status, 400 | 413 | 422),
             None => !is_model_busy(reason) && !blames_settings(reason),
         }
+}
+
+/// True if one of [`MODULE_MESSAGE_TEXTS`] stands before any quote. The rejection of an invalid object may quote any text.
+fn has_words_of_module(reason: &str) -> bool {
+    MODULE_MESSAGE_TEXTS
+        .iter()
+        .filter_map(|text| reason.split_once(text))
+        .any(|(before, _)| !before.contains(['\'', '"']))
 }
 
 /// True if a message without a status names a cause that no text can have, such as a missing model.

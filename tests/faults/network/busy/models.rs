@@ -7,13 +7,13 @@ const WAITING: &str = "cannot compute the vectors";
 const GROUP_NOTE: &str = "can fail its whole group";
 
 const BUSY: [&str; 8] = [
-    "Weaviate embed API error: 429 too many requests",
+    "text2vec-weaviate module: Weaviate embed API error: 429 too many requests",
     "failed to parse vectorization response (status 502): invalid character '<' looking for beginning of value",
     "unmarshal response body. Got: <html><head><title>502 Bad Gateway</title></head></html>: invalid character '<'",
     "failed with status: 503 error: Model x is currently loading estimated time: 20",
     "failed to vectorize batch of objects: connection to Ollama API failed with error: server busy, please try again.",
     "connection to: Databricks Foundation Model API failed with error code: REQUEST_LIMIT_EXCEEDED message: x",
-    "couldn't invoke x model: operation error Bedrock Runtime: InvokeModel, https response error StatusCode: 429",
+    "amazon: invoke model: couldn't invoke x model: operation error Bedrock Runtime: InvokeModel, https response error StatusCode: 429",
     "request rate limit exceeded and will not refresh in time",
 ];
 
@@ -47,8 +47,8 @@ fn a_busy_model_is_waited_for_whatever_its_module_calls_that() {
 #[test]
 fn a_wrong_key_or_address_and_a_missing_model_are_not_waited_for() {
     let wrong = [
-        "Weaviate embed API error: 401 invalid token",
-        "couldn't invoke x model: https response error StatusCode: 403",
+        "text2vec-weaviate module: Weaviate embed API error: 401 invalid token",
+        "amazon: invoke model: couldn't invoke x model: https response error StatusCode: 403",
         "failed to parse vectorization response (status 404): invalid character '<'",
         "failed to parse vectorization response (status 500): invalid character 'I'",
         "unmarshal response body. Got: <html><title>404 Not Found</title></html>",
@@ -67,7 +67,10 @@ fn a_wrong_key_or_address_and_a_missing_model_are_not_waited_for() {
 #[ignore = "thorough"]
 fn a_refused_text_gets_the_note_about_groups_and_a_missing_model_does_not() {
     for (text, has_note) in [
-        ("Weaviate embed API error: 400 too long", true),
+        (
+            "text2vec-weaviate module: Weaviate embed API error: 400 too long",
+            true,
+        ),
         (
             "connection to Ollama API failed with error: model \"x\" not found, try pulling it first",
             false,
