@@ -4,15 +4,20 @@
 The shapes:
   small       320 active tenants of ten objects
   few         96 such tenants, so that all of them gain an object during `growing-backup`
+  many        400 tenants of five objects
+  no-graphql  the same on a server without GraphQL; the difference to `many` is the cost of counting each tenant
   medium      40 tenants of 300 objects
   mixed       120 tenants of 0 to 3,000 objects
   replicated  64 tenants of ten objects on three nodes
   inactive    320 inactive tenants of ten objects
   plain       6,400 objects without tenants
   heavy       200 tenants of ten tiny objects, followed by 48 of ten objects of 500 kB; compare its memory
+  large       ten tenants of 66 objects of 300 kB, of which `partial-merge` compares the first ones
+
+The job `sync` finds no changes. It and `copy` wait until the source is a minute old, because they read newer objects again.
 
 Needs GNU time and a binary of Weaviate, and uses the 50 ports from --port on. The jobs `script` need weaviate-client.
-Everything listens on 127.0.0.1. Exits with 1 if a count is above its limit, or a result differs from its source.
+Everything listens on 127.0.0.1. Exits with 1 if a figure is above its limit, or a result differs from its source.
 """
 
 import argparse
@@ -32,26 +37,29 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from link_bench.chain import ChainLink
-from link_bench.relay import background
+from link_bench.relay import DOWN, background
 from many import HOST
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/scripts"))
 servers = importlib.import_module("cluster")
 
-SOURCE, TARGET = "Source", "Target"
+SOURCE, TARGET, STANDBY = "Source", "Target", "Standby"
 GROWING_TENANTS = 96
-LARGE_OBJECT_BYTES = 500_000
+# The age from which a copy trusts the update time of an object, in seconds.
+TRUSTED_AGE = 62
 
 
 @dataclass
 class Shape:
-    """`counts` has the number of objects in each tenant. The last `heavy_tenants` have large objects."""
+    """`counts` has the number of objects in each tenant. The last `heavy_tenants` have objects of `heavy_bytes`."""
 
     counts: Sequence[int]
     has_tenants: bool = True
     is_active: bool = True
     replicas: int = 1
     heavy_tenants: int = 0
+    heavy_bytes: int = 500_000
+    has_graphql: bool = True
 
     def tenants(self) -> list[str]:
         return [f"tenant-{number:04}" for number in range(len(self.counts))] if self.has_tenants else [""]
@@ -70,12 +78,15 @@ class Shape:
 SHAPES = {
     "small": Shape([10] * 320),
     "few": Shape([10] * GROWING_TENANTS),
+    "many": Shape([5] * 400),
+    "no-graphql": Shape([5] * 400, has_graphql=False),
     "medium": Shape([300] * 40),
     "mixed": Shape([(0, 3, 10, 10, 30, 10, 100, 5, 300, 20)[at % 10] if at % 40 != 17 else 3000 for at in range(120)]),
     "replicated": Shape([10] * 64, replicas=3),
     "inactive": Shape([10] * 320, is_active=False),
     "plain": Shape([6400], has_tenants=False),
     "heavy": Shape([10] * 248, heavy_tenants=48),
+    "large": Shape([66] * 10, heavy_tenants=10, heavy_bytes=300_000),
 }
 
 RESTORE = f"col restore --from archive --latest {SOURCE} --name {TARGET}"
@@ -90,13 +101,30 @@ JOBS = {
     "copy": f"col copy {SOURCE} {TARGET}",
     "clear": f"col clear {TARGET} --where number=0 --force",
     "growing-backup": f"col backup {TARGET} -o backups",
+    "sync": f"col copy {SOURCE} {STANDBY} --sync",
+    "partial-merge": f"col restore --from first --latest {SOURCE} --merge --on-conflict skip --force",
 }
 # The most round trips that a job may take, by shape.
 LIMITS = {
     "small": {"backup": 80, "verified-backup": 160, "restore": 100, "verified-restore": 290, "merge": 360, "replace": 430, "check": 170, "copy": 260, "clear": 370},
-    "few": {"growing-backup": 110},
+    "few": {"growing-backup": 110, "sync": 160},
+    "no-graphql": {"verified-backup": 200},
 }
+# The most megabytes that a job may download, by shape.
+DOWNLOAD_LIMITS = {"large": {"partial-merge": 25}}
 NEED_A_TARGET = {"merge", "replace", "clear", "growing-backup"}
+
+
+@dataclass
+class Limits:
+    """The most round trips that one job may take, and the most megabytes that it may download."""
+
+    round_trips: int | None = None
+    megabytes: int | None = None
+
+
+def at_most(limit: int | None) -> str:
+    return f" (at most {limit})" if limit else ""
 
 
 def new_object(name: str, tenant: str, number: int, text: str = "some words") -> dict[str, object]:
@@ -113,6 +141,7 @@ class Site:
     shape: Shape
     port: int
     folder: Path
+    filled_at: float = 0
 
     def write(self, objects: Sequence[dict[str, object]]) -> None:
         reply = servers.must(self.port, "POST", "batch/objects?consistency_level=ALL", {"objects": objects})
@@ -132,9 +161,13 @@ class Site:
             if tenant:
                 servers.must(self.port, "POST", f"schema/{SOURCE}/tenants", [{"name": tenant}])
             is_heavy = at >= len(shape.counts) - shape.heavy_tenants
-            texts = (random.randbytes(LARGE_OBJECT_BYTES // 2 if is_heavy else 5).hex() for _ in range(count))
+            texts = (random.randbytes(shape.heavy_bytes // 2 if is_heavy else 5).hex() for _ in range(count))
             if objects := [new_object(SOURCE, tenant, number, text) for number, text in enumerate(texts)]:
+                # The object with the number 0 is the first of its tenant.
+                for it, sorted_id in zip(objects, sorted(str(it["id"]) for it in objects), strict=True):
+                    it["id"] = sorted_id
                 self.write(objects)
+        self.filled_at = time.monotonic()
         if not shape.is_active:
             self.set_states(SOURCE, "COLD")
 
@@ -168,16 +201,18 @@ class Site:
     def run_directly(self, words: str) -> None:
         self.run([self.port, self.port + 1], words)
 
-    def measure(self, name: str, work: Callable[[Sequence[int], ChainLink], float | None], most: int | None = None) -> bool:
-        """Does the work behind the relay, prints its figures, and returns whether it has kept to `most` round trips."""
+    def measure(self, name: str, work: Callable[[Sequence[int], ChainLink], float | None], limits: Limits) -> bool:
+        """Does the work behind the relay, prints its figures, and returns whether it has kept to the limits."""
         with closing(ChainLink(self.options.round_trip / 1000)) as link:
             began = time.monotonic()
             megabytes = work([link.to(self.port), link.to(self.port + 1)], link)
             seconds, count = time.monotonic() - began, link.client.value
-        memory = f", {megabytes:.0f} MB" if megabytes else ""
-        limit = f" (at most {most})" if most else ""
-        print(f"  {name}: {count} round trips{limit}, {seconds:.1f} s{memory}", flush=True)
-        return most is None or count <= most
+            downloaded = link.moved[DOWN] / 1e6
+        memory = f", {megabytes:.0f} MB of memory" if megabytes else ""
+        round_trips = f"{count} round trips{at_most(limits.round_trips)}"
+        download = f"{downloaded:.1f} MB downloaded{at_most(limits.megabytes)}"
+        print(f"  {name}: {round_trips}, {download}, {seconds:.1f} s{memory}", flush=True)
+        return count <= (limits.round_trips or count) and downloaded <= (limits.megabytes or downloaded)
 
     def grow(self, link: ChainLink) -> None:
         """Gives some tenants of the target one more object each, spread over the round trips after a backup's counts."""
@@ -186,13 +221,24 @@ class Site:
                 pass
             self.write([new_object(TARGET, tenant, -1)])
 
-    def measure_job(self, job: str, source: Sequence[tuple[int, str]], most: int | None) -> bool:
+    def prepare(self, job: str) -> None:
         words = JOBS[job]
         has_target = servers.call(self.port, "GET", f"schema/{TARGET}")[0] == 200
         if job in NEED_A_TARGET and not has_target:
             self.run_directly(RESTORE)
         elif job not in NEED_A_TARGET and TARGET in words:
             servers.must(self.port, "DELETE", f"schema/{TARGET}")
+
+        if job in ("copy", "sync"):
+            time.sleep(max(0, self.filled_at + TRUSTED_AGE - time.monotonic()))
+        if job == "sync":
+            self.run_directly(words)
+        if job == "partial-merge":
+            self.run_directly(f"col backup {SOURCE} -o first --where number=0")
+
+    def measure_job(self, job: str, source: Sequence[tuple[int, str]], limits: Limits) -> bool:
+        words = JOBS[job]
+        self.prepare(job)
 
         def work(ports: Sequence[int], link: ChainLink) -> float:
             writer = background(self.grow, link) if job == "growing-backup" else None
@@ -202,9 +248,10 @@ class Site:
                 writer.join()
             return megabytes
 
-        is_kept = self.measure(job, work, most)
+        is_kept = self.measure(job, work, limits)
         expected = [(number, digest) for number, digest in source if job != "clear" or number != 0]
-        if TARGET in words and job != "growing-backup" and list(self.listed(TARGET)) != expected:
+        written = {"sync": STANDBY, "partial-merge": SOURCE, "growing-backup": None}.get(job, TARGET if TARGET in words else None)
+        if written and list(self.listed(written)) != expected:
             sys.exit(f"after `{words}`, the target has other objects")
         if job in ("clear", "growing-backup"):
             servers.must(self.port, "DELETE", f"schema/{TARGET}")
@@ -218,8 +265,8 @@ class Site:
             plain.read(ports, SOURCE, file)
 
         servers.must(self.port, "DELETE", f"schema/{TARGET}")
-        self.measure("script, reading", read)
-        self.measure("script, writing", lambda ports, _: plain.write(ports, self.shape.schema(TARGET), file))
+        self.measure("script, reading", read, Limits())
+        self.measure("script, writing", lambda ports, _: plain.write(ports, self.shape.schema(TARGET), file), Limits())
 
 
 def measure_shape(options: argparse.Namespace, name: str) -> bool:
@@ -228,12 +275,15 @@ def measure_shape(options: argparse.Namespace, name: str) -> bool:
     with tempfile.TemporaryDirectory() as folder:
         cluster = servers.Cluster(options.server.resolve(), folder, options.port, False)
         cluster.nodes = cluster.nodes[: shape.replicas]
+        cluster.settings = {"DISABLE_GRAPHQL": str(not shape.has_graphql).lower()}
         with cluster:
             site = Site(options, shape, cluster.port(1), Path(folder))
             site.fill_source()
             source = list(site.listed(SOURCE))
             site.run_directly(f"col backup {SOURCE} -o archive")
-            results = [site.measure_job(job, source, LIMITS.get(name, {}).get(job)) for job in options.jobs if job != "script"]
+            round_trips, downloads = LIMITS.get(name, {}), DOWNLOAD_LIMITS.get(name, {})
+            jobs = [job for job in options.jobs if job != "script"]
+            results = [site.measure_job(job, source, Limits(round_trips.get(job), downloads.get(job))) for job in jobs]
             if "script" in options.jobs and shape.has_tenants:
                 site.measure_script()
     return all(results)
@@ -245,7 +295,7 @@ def main() -> int:
     parser.add_argument("--server", required=True, type=Path, help="the path of a binary of Weaviate")
     parser.add_argument("--port", type=int, default=21000)
     parser.add_argument("--round-trip", type=float, default=100, help="in milliseconds")
-    parser.add_argument("--shapes", nargs="+", choices=SHAPES, default=list(LIMITS))
+    parser.add_argument("--shapes", nargs="+", choices=SHAPES, default=[*LIMITS, *DOWNLOAD_LIMITS])
     parser.add_argument("--jobs", nargs="+", choices=[*JOBS, "script"], default=[*JOBS, "script"])
     options = parser.parse_args()
     results = [measure_shape(options, name) for name in options.shapes]

@@ -47,6 +47,7 @@ class ChainLink(Link):
         delivery = background(self._deliver_numbered, under_way, target, server if way == UP else self.client)
         with suppress(OSError):
             while piece := source.recv(self.piece):
+                self.moved[way] += len(piece)
                 number = self.client.value + 1 if way == UP else server.value
                 under_way.put((time.monotonic() + self.round_trip / 2, number, piece))
         under_way.put(None)
