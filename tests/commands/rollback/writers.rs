@@ -279,12 +279,12 @@ fn an_object_that_is_deleted_from_the_target_of_a_merging_copy_stays_deleted() {
 fn an_object_that_a_failed_look_has_shown_stays_deleted() {
     let (world, restore) = behind_its_archive(10);
     let id = sample_id("Article", 1, 0);
-    // A look lists the ids, and then reads the eight objects with their vectors, in a page with room for 64 more.
+    // A look lists the ids, and then reads the eight objects with their vectors, in a page with room for one more.
     let store = world.store().clone();
     let faults = world.sandbox.faults().clone();
     let listings = AtomicUsize::new(0);
     world.sandbox.on_request(move |request| {
-        let is_page = request.status.is_none() && request.path.contains("limit=72");
+        let is_page = request.status.is_none() && request.path.contains("limit=9&");
         if is_page && listings.fetch_add(1, Relaxed) == 0 {
             store.put("Article", "", id, None);
             faults.add(Rule::new(

@@ -40,12 +40,24 @@ const EXTRA_OBJECTS_PER_PAGE: usize = 64;
 /// read [`EXTRA_OBJECTS_PER_PAGE`] objects of unknown size.
 const REMOTE_TENANTS_AT_ONCE: usize = 8;
 
+/// The number of objects that an id range should hold.
+#[derive(Clone, Copy)]
+enum RangeSize {
+    Estimated(usize),
+    /// The ids of the range were listed a moment ago, so one further object shows where it ends.
+    Listed(usize),
+}
+
 /// The size of the next page of an id range that should hold `expected` objects, of which `read` were read. The size
 /// matters because the server knows no end of a range, and fills every page.
-fn next_page_budget(expected: usize, read: usize) -> Budget {
-    let wanted = expected
-        .checked_sub(read)
-        .map_or(usize::MAX, |rest| rest + EXTRA_OBJECTS_PER_PAGE);
+fn next_page_budget(expected: RangeSize, read: usize) -> Budget {
+    let wanted = match expected {
+        RangeSize::Estimated(count) => count
+            .checked_sub(read)
+            .map_or(usize::MAX, |rest| rest + EXTRA_OBJECTS_PER_PAGE),
+        // If the range has grown since its listing, each page doubles what was read.
+        RangeSize::Listed(count) => count.checked_sub(read).map_or(read, |rest| rest + 1),
+    };
     Budget {
         objects: wanted.min(MAX_PAGE.objects as usize) as u32,
         ..MAX_PAGE
@@ -344,9 +356,10 @@ impl TargetObjectReader {
     ) -> Result<Option<Vec<Page>>> {
         if self.crowded.is_crowded(keys, most) && self.can_filter_ids()? {
             // One small page is still read, because requests for single objects do not show that a tenant is deleted.
-            return self.fetch_range_within_limit(ids, keys, 0, 0).await;
+            let expected = RangeSize::Estimated(0);
+            return self.fetch_range_within_limit(ids, keys, expected, 0).await;
         }
-        let expected = keys.len() + keys.len() / 16;
+        let expected = RangeSize::Estimated(keys.len() + keys.len() / 16);
         let pages = self
             .fetch_range_within_limit(ids, keys, expected, most)
             .await?;
@@ -382,7 +395,12 @@ impl TargetObjectReader {
             0 => Vec::new(),
             // A range is one request; single objects may be one request each.
             count if there.len() <= 2 * count => self
-                .fetch_range_within_limit(&objects, keys, there.len(), usize::MAX)
+                .fetch_range_within_limit(
+                    &objects,
+                    keys,
+                    RangeSize::Listed(there.len()),
+                    usize::MAX,
+                )
                 .await?
                 .unwrap_or_default(),
             _ => vec![objects.these(&both).await?],
@@ -422,7 +440,7 @@ impl TargetObjectReader {
         &self,
         source: &CollectionSource,
         keys: &[Key],
-        expected: usize,
+        expected: RangeSize,
         most: usize,
     ) -> Result<Option<Vec<Page>>> {
         let before = |key: &Key| {
@@ -483,7 +501,7 @@ impl TargetObjectReader {
 
 #[cfg(test)]
 mod tests {
-    use super::next_page_budget;
+    use super::{RangeSize, next_page_budget};
 
     #[test]
     fn a_page_reaches_little_beyond_the_expected_end_of_its_range() {
@@ -493,6 +511,21 @@ mod tests {
             (2_010, 2_000, 74),
             (100, 164, 2_000),
         ] {
+            let expected = RangeSize::Estimated(expected);
+            assert_eq!(next_page_budget(expected, read).objects, objects);
+        }
+    }
+
+    #[test]
+    fn a_page_reaches_one_object_beyond_a_listed_range_unless_that_has_grown() {
+        for (listed, read, objects) in [
+            (1, 0, 2),
+            (1, 1, 1),
+            (1, 2, 2),
+            (1, 4, 4),
+            (2_010, 2_000, 11),
+        ] {
+            let expected = RangeSize::Listed(listed);
             assert_eq!(next_page_budget(expected, read).objects, objects);
         }
     }
