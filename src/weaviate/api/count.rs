@@ -24,6 +24,7 @@ use crate::weaviate::api::aggregate::{
     CountRequest, CountedIdRange, CountedReplicas, is_plausible_count, read_count,
 };
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::api::tenants::TENANTS_AT_ONCE;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
 use crate::weaviate::http::client::Client;
@@ -39,7 +40,7 @@ pub(in crate::weaviate) const TENANTS_IN_QUERY: usize = 100;
 /// The number of GraphQL requests in parallel. A server that has just started loads each tenant when it is first
 /// used. Within a query it loads them one after another, and each takes 3 to 10 ms of mostly waiting.
 const QUERIES_AT_ONCE: usize = 4;
-/// The number of parallel gRPC calls for the tenants of one request.
+/// The number of parallel gRPC calls that take the place of one GraphQL request, unless they are sent as a group.
 const GRPC_CALLS_AT_ONCE: usize = 4;
 /// The page size for counting by listing.
 const LISTING_PAGE_SIZE: u32 = 1_000;
@@ -99,16 +100,33 @@ impl Client {
     /// its counts are an independent check of what was read over gRPC.
     pub async fn counts_of(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
         erased(async move {
-            // The first request shows which methods the server supports.
-            let (first, rest) = tenants.split_at(tenants.len().min(TENANTS_IN_QUERY));
+            // The first part shows which methods the server supports.
+            let size = TENANTS_IN_QUERY * self.queries_in_part(name);
+            let (first, rest) = tenants.split_at(tenants.len().min(size));
             let first = self.count_each(name, first).await?;
-            let rest = rest.chunks(TENANTS_IN_QUERY);
+
+            let queries = self.queries_in_part(name);
+            let rest = rest.chunks(TENANTS_IN_QUERY * queries);
             let rest: Vec<_> = rest.map(|some| self.count_each(name, some)).collect();
-            let rest = stream::iter(rest).buffered(QUERIES_AT_ONCE);
+            let rest = stream::iter(rest).buffered(QUERIES_AT_ONCE / queries);
             let rest: Vec<Vec<u64>> = rest.try_collect().await?;
             Ok([first, rest.concat()].concat())
         })
         .await
+    }
+
+    /// The number of GraphQL requests for whose tenants one part of a count stands. If a remote server counts over gRPC,
+    /// all that would run in parallel are one part, so that a single group limits their calls.
+    pub(in crate::weaviate) fn queries_in_part(&self, name: &CollectionName) -> usize {
+        let methods = &self.count_methods;
+        let counts_over_grpc = methods.has_no_graphql.load(Ordering::Relaxed)
+            && !methods.has_no_aggregate.load(Ordering::Relaxed)
+            && self.confirmed_grpc_for(name).is_some();
+        if counts_over_grpc && self.has_high_latency() {
+            QUERIES_AT_ONCE
+        } else {
+            1
+        }
     }
 
     /// Counts active tenants of a remote server, only to choose those whose requests wait together. A tenant has no
@@ -269,13 +287,20 @@ impl Client {
         read_count(&reply).map(Some)
     }
 
+    /// Sends the encoded counts of one part, to a remote server as a group. `None` if gRPC is not confirmed or cannot
+    /// count.
     async fn count_each_over_grpc(
         &self,
         name: &CollectionName,
         messages: Vec<Bytes>,
     ) -> Result<Option<Vec<u64>>> {
-        let counts = stream::iter(messages).map(|message| self.count_over_grpc(name, message));
-        let counts: Vec<Option<u64>> = counts.buffered(GRPC_CALLS_AT_ONCE).try_collect().await?;
+        // The first GraphQL request of a count runs alone, so it adds no parallel calls.
+        let queries = (messages.len().saturating_sub(1) / TENANTS_IN_QUERY).max(1);
+        let usual = GRPC_CALLS_AT_ONCE * queries;
+        let count = |message| erased(self.count_over_grpc(name, message));
+        let counts = self
+            .run_as_group(usual, TENANTS_AT_ONCE, messages, count)
+            .await?;
         Ok(counts.into_iter().collect())
     }
 

@@ -73,7 +73,7 @@ impl Client {
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Option<Vec<CountRound>>> {
-        let groups = tenants.chunks(TENANTS_IN_QUERY);
+        let groups = tenants.chunks(TENANTS_IN_QUERY * self.queries_in_part(name));
         let rounds = try_join_all(groups.map(|it| self.count_round_of_group(name, it))).await?;
         let rounds: Option<Vec<_>> = rounds.into_iter().collect();
         Ok(rounds.map(|groups| groups.concat()))
