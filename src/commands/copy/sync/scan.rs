@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use crate::archive::ReplicaReadGuarantee;
-use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::changes::{Comparison, End};
 use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::foreign_changes::CheckedStandbyKeys;
 use crate::commands::copy::sync::losses::Losses;
@@ -20,6 +20,7 @@ use crate::commands::receiver::HashedContent;
 use crate::error::Result;
 use crate::event::{Event, Plan};
 use crate::model::{Key, Tenant};
+use crate::sync::erased;
 
 /// The number of objects with unchanged update times whose contents each run compares.
 const SAMPLE: u64 = 100;
@@ -174,8 +175,7 @@ impl Standby<'_> {
         let followed =
             self.filter_tenants_of_window(window, |_, it| it.treatment == Treatment::Follow);
         let listed = self.filter_tenants_of_window(window, |_, it| it.lists_standby);
-        let source = self.build_comparison(&followed)?;
-        let standby = self.build_comparison(&listed)?;
+        let [source, standby] = erased(self.build_grouped_comparisons(&followed, &listed)).await?;
         let waiting = source.policy.apart();
         let name = &self.request.collection;
         let mut check = StaleReplicaCheck::new(self.session, &waiting, self.source, name, followed);
@@ -202,6 +202,30 @@ impl Standby<'_> {
                 return Ok(());
             }
         }
+    }
+
+    /// Builds one comparison that lists the `followed` tenants, and one for those that are `listed` in the standby. Both
+    /// read the small tenants of a remote server together. Each end is counted, because only one may be remote.
+    async fn build_grouped_comparisons(
+        &self,
+        followed: &[Tenant],
+        listed: &[Tenant],
+    ) -> Result<[Comparison; 2]> {
+        let (in_source, in_standby) = tokio::join!(
+            self.source
+                .tenant_sizes_if_remote(&self.request.collection, followed),
+            self.target
+                .tenant_sizes_if_remote(&self.request.name, listed)
+        );
+        let build = |tenants: &[Tenant]| -> Result<Comparison> {
+            let comparison = self.build_comparison(tenants)?;
+            Ok(Comparison {
+                source: with_sizes(comparison.source, &in_source),
+                target: with_sizes(comparison.target, &in_standby),
+                ..comparison
+            })
+        };
+        Ok([build(followed)?, build(listed)?])
     }
 
     /// Lists one window in source and standby, and adds the changed keys to `scan`. Returns the scan's counts including
@@ -486,6 +510,16 @@ impl Standby<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// Gives the sizes of its tenants to both readers of an end: for its listing, and for reads by ids such as the sample.
+fn with_sizes(end: End, sizes: &BTreeMap<Tenant, u64>) -> End {
+    let size_of = |tenant: &Tenant| sizes.get(tenant).copied();
+    End {
+        keys: end.keys.with_tenant_sizes(size_of),
+        objects: end.objects.with_tenant_sizes(size_of),
+        ..end
     }
 }
 

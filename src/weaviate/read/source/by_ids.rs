@@ -4,12 +4,14 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures_util::future::BoxFuture;
+
 use crate::error::{Reaction, Result};
 use crate::job::Cursor;
 use crate::model::{IdSet, Key, Tenant};
 use crate::pipe::{Budget, Mask, Masked, Page, Reject};
 use crate::sync::erased;
-use crate::weaviate::read::page::ReadPlan;
+use crate::weaviate::read::page::{ReadPage, ReadPlan};
 use crate::weaviate::read::source::{CollectionSource, combine_pages};
 
 /// The maximum number of ids in one request.
@@ -17,6 +19,9 @@ const MAX_IDS_PER_REQUEST: usize = 1_000;
 /// The intended maximum size of the objects in one request by ids, in bytes. After a larger reply, fewer ids are
 /// requested.
 const OBJECT_BYTES_PER_REQUEST: usize = 16 << 20;
+/// The number of tenants of a remote server whose objects are requested at the same time. It is low, because each tenant
+/// may need several requests at once.
+const REMOTE_TENANTS_AT_ONCE: usize = 8;
 
 /// The whole collection is read instead of single ids if it has fewer than this many objects for each wanted id.
 const FULL_SCAN_OBJECTS_PER_ID: u64 = 50;
@@ -132,31 +137,8 @@ impl CollectionSource {
 
     async fn fetch_by_keys(&self, keys: &[Key]) -> Result<Page> {
         erased(async move {
-            let mut pages = Vec::new();
-            for mut rest in keys.chunk_by(|one, two| one.tenant == two.tenant) {
-                while let Some(Key { tenant, .. }) = rest.first() {
-                    let some = &rest[..rest.len().min(self.ids_per_request())];
-                    let read =
-                        |plan| Box::pin(self.client.read_by_keys(plan, &self.name, tenant, some));
-                    let page = match read(self.plan).await {
-                        Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
-                        Err(_) if some.len() > 1 => {
-                            self.most_ids
-                                .fetch_min(some.len() as u32 / 2, Ordering::Relaxed);
-                            continue;
-                        }
-                        // If gRPC cannot return a single object, REST may be able to.
-                        Err(_) => read(ReadPlan::Rest).await?,
-                        Ok(page) => page,
-                    };
-                    if page.bytes() > OBJECT_BYTES_PER_REQUEST {
-                        let fitting = page.len() * OBJECT_BYTES_PER_REQUEST / page.bytes();
-                        self.most_ids.fetch_min(fitting as u32, Ordering::Relaxed);
-                    }
-                    pages.push(page);
-                    rest = &rest[some.len()..];
-                }
-            }
+            let of_tenants = self.fetch_in_each_tenant(keys).await?;
+            let pages: Vec<ReadPage> = of_tenants.into_iter().flatten().collect();
             let bytes = pages.iter().map(|page| page.bytes()).sum();
             let page = combine_pages(pages, keys.last().cloned(), bytes, false);
             Ok(if self.plan.has_vectors() {
@@ -169,6 +151,49 @@ impl CollectionSource {
             })
         })
         .await
+    }
+
+    /// Reads the objects with these sorted keys, and returns the replies for each tenant. Only a source that was given
+    /// the sizes of its tenants reads them as a group.
+    fn fetch_in_each_tenant<'a>(
+        &'a self,
+        keys: &'a [Key],
+    ) -> BoxFuture<'a, Result<Vec<Vec<ReadPage>>>> {
+        let most = if self.sizes.is_empty() {
+            1
+        } else {
+            REMOTE_TENANTS_AT_ONCE
+        };
+        let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
+        let fetch = move |of_tenant: &'a [Key]| erased(self.fetch_in_tenant(of_tenant));
+        self.client.run_as_group(1, most, tenants, fetch)
+    }
+
+    async fn fetch_in_tenant(&self, keys: &[Key]) -> Result<Vec<ReadPage>> {
+        let mut pages = Vec::new();
+        let mut rest = keys;
+        while let Some(Key { tenant, .. }) = rest.first() {
+            let some = &rest[..rest.len().min(self.ids_per_request())];
+            let read = |plan| Box::pin(self.client.read_by_keys(plan, &self.name, tenant, some));
+            let page = match read(self.plan).await {
+                Err(error) if error.reaction() != Reaction::TooLarge => return Err(error),
+                Err(_) if some.len() > 1 => {
+                    self.most_ids
+                        .fetch_min(some.len() as u32 / 2, Ordering::Relaxed);
+                    continue;
+                }
+                // If gRPC cannot return a single object, REST may be able to.
+                Err(_) => read(ReadPlan::Rest).await?,
+                Ok(page) => page,
+            };
+            if page.bytes() > OBJECT_BYTES_PER_REQUEST {
+                let fitting = page.len() * OBJECT_BYTES_PER_REQUEST / page.bytes();
+                self.most_ids.fetch_min(fitting as u32, Ordering::Relaxed);
+            }
+            pages.push(page);
+            rest = &rest[some.len()..];
+        }
+        Ok(pages)
     }
 
     /// The objects of a batch that was read before. Those that were deleted since then are reported as unreadable, and

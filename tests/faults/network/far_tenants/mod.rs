@@ -2,6 +2,7 @@
 //!
 //! The rules of a single page are tested beside `weaviate/read/source/small_tenants.rs`.
 
+mod costs;
 mod sweep;
 mod trouble;
 
