@@ -204,8 +204,13 @@ class Site:
     def measure(self, name: str, work: Callable[[Sequence[int], ChainLink], float | None], limits: Limits) -> bool:
         """Does the work behind the relay, prints its figures, and returns whether it has kept to the limits."""
         with closing(ChainLink(self.options.round_trip / 1000)) as link:
+            ports = [link.to(self.port), link.to(self.port + 1)]
+            if name == "sync":
+                # The record of a standby has its address, so the first sync passes the same ports.
+                with link.unmeasured():
+                    self.run(ports, JOBS[name])
             began = time.monotonic()
-            megabytes = work([link.to(self.port), link.to(self.port + 1)], link)
+            megabytes = work(ports, link)
             seconds, count = time.monotonic() - began, link.client.value
             downloaded = link.moved[DOWN] / 1e6
         memory = f", {megabytes:.0f} MB of memory" if megabytes else ""
@@ -231,8 +236,6 @@ class Site:
 
         if job in ("copy", "sync"):
             time.sleep(max(0, self.filled_at + TRUSTED_AGE - time.monotonic()))
-        if job == "sync":
-            self.run_directly(words)
         if job == "partial-merge":
             self.run_directly(f"col backup {SOURCE} -o first --where number=0")
 

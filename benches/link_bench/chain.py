@@ -4,7 +4,8 @@ import queue
 import socket
 import threading
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from link_bench.relay import DOWN, UP, Link, background, shut
@@ -32,6 +33,16 @@ class ChainLink(Link):
     def __init__(self, round_trip: float) -> None:
         super().__init__(round_trip=round_trip)
         self.client = Depth()
+
+    @contextmanager
+    def unmeasured(self) -> Iterator[None]:
+        """Relays without a delay until the block ends, and then starts counting again."""
+        round_trip = self.round_trip
+        self.round_trip = 0
+        yield
+        self.round_trip = round_trip
+        self.client = Depth()
+        self.start_counting()
 
     def _connect(self, near: socket.socket, port: int) -> None:
         time.sleep(self.round_trip)
