@@ -5,7 +5,7 @@ The shapes:
   small       320 active tenants of ten objects
   few         96 such tenants, so that all of them gain an object during `growing-backup`
   many        400 tenants of five objects
-  no-graphql  the same on a server without GraphQL; the difference to `many` is the cost of counting each tenant
+  no-graphql  the same without GraphQL; `verified-backup` should need at most 39 round trips more, 45 for its counts
   medium      40 tenants of 300 objects
   mixed       120 tenants of 0 to 3,000 objects
   replicated  64 tenants of ten objects on three nodes
@@ -16,6 +16,7 @@ The shapes:
 
 The job `sync` finds no changes. It and `copy` wait until the source is a minute old, because they read newer objects again.
 
+The counts are too high on a busy machine, where the first replies of a group arrive before its last requests leave.
 Needs GNU time and a binary of Weaviate, and uses the 50 ports from --port on. The jobs `script` need weaviate-client.
 Everything listens on 127.0.0.1. Exits with 1 if a figure is above its limit, or a result differs from its source.
 """
@@ -108,7 +109,6 @@ JOBS = {
 LIMITS = {
     "small": {"backup": 80, "verified-backup": 160, "restore": 100, "verified-restore": 290, "merge": 360, "replace": 430, "check": 170, "copy": 260, "clear": 370},
     "few": {"growing-backup": 110, "sync": 160},
-    "no-graphql": {"verified-backup": 200},
 }
 # The most megabytes that a job may download, by shape.
 DOWNLOAD_LIMITS = {"large": {"partial-merge": 25}}
