@@ -103,7 +103,7 @@ JOBS = {
     "clear": f"col clear {TARGET} --where number=0 --force",
     "growing-backup": f"col backup {TARGET} -o backups",
     "sync": f"col copy {SOURCE} {STANDBY} --sync",
-    "partial-merge": f"col restore --from first --latest {SOURCE} --merge --on-conflict skip --force",
+    "partial-merge": "col restore first.json --merge --on-conflict skip --force",
 }
 # The most round trips that a job may take, by shape.
 LIMITS = {
@@ -238,6 +238,7 @@ class Site:
             time.sleep(max(0, self.filled_at + TRUSTED_AGE - time.monotonic()))
         if job == "partial-merge":
             self.run_directly(f"col backup {SOURCE} -o first --where number=0")
+            next((self.folder / "first").glob(f"{SOURCE}_*.json")).rename(self.folder / "first.json")
 
     def measure_job(self, job: str, source: Sequence[tuple[int, str]], limits: Limits) -> bool:
         words = JOBS[job]
