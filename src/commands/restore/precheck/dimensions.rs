@@ -30,6 +30,8 @@ const LOOKED_AT: usize = 1_000;
 /// The number of tenants that are checked in parallel.
 const AT_ONCE: usize = 8;
 const LOOK: Budget = Budget::of(50, 1 << 20);
+/// The first object usually has every vector, and the size of the objects is not known yet.
+const FIRST_LOOK: Budget = Budget::of(1, LOOK.bytes);
 
 /// How often each number of dimensions occurs in the archive, by tenant and vector. It is stored compactly, because
 /// there may be very many tenants.
@@ -182,7 +184,7 @@ impl MergeTarget {
         policy: &Policy,
         archived: &DimensionCounts,
     ) -> Result<DimensionsByTenant> {
-        let names = archived.names.len();
+        let names = archived.names.as_slice();
         let is_archived = |tenant: &Tenant| archived.tenants.contains_key(tenant);
         let both: Vec<Tenant> = self
             .tenants
@@ -202,15 +204,25 @@ impl MergeTarget {
         &self,
         policy: &Policy,
         tenant: Tenant,
-
-        names: usize,
+        names: &[String],
     ) -> Result<(Tenant, BTreeMap<String, usize>)> {
         let source = self.live.new_object_source(Fields::All, [tenant.clone()]);
         let doing = "read existing vectors";
+        let mut first = Pages::new(policy, doing, &source, vec![Bounds::ALL_KEYS], FIRST_LOOK);
+        if !names.is_empty()
+            && let Some(page) = first.next().await?
+        {
+            let mut seen = FirstDimensions::default();
+            page.objects.walk(&mut seen)?;
+            if page.is_last || names.iter().all(|name| seen.0.contains_key(name)) {
+                return Ok((tenant, seen.0));
+            }
+        }
+
         let mut pages = Pages::new(policy, doing, &source, vec![Bounds::ALL_KEYS], LOOK);
         let mut seen = FirstDimensions::default();
         let mut objects = 0;
-        while seen.0.len() < names && objects < LOOKED_AT {
+        while seen.0.len() < names.len() && objects < LOOKED_AT {
             let Some(page) = pages.next().await? else {
                 break;
             };

@@ -33,13 +33,14 @@ fn change_last_object_silently(world: &World) {
     store.put("Article", &last.tenant, last.id, Some(changed));
 }
 
-/// The number of whole objects that a request asks for, if it reads a range that starts after an id.
-fn whole_objects_asked_in_range(request: &RequestInfo) -> Option<usize> {
+/// The number of whole objects that a request asks for, if it reads a page of them.
+fn whole_objects_asked(request: &RequestInfo) -> Option<usize> {
     let rest = request
         .path
         .strip_prefix("/v1/objects?class=Article&limit=")?;
     let (limit, rest) = rest.split_once("&after=")?;
-    (rest.contains("include=vector") && !rest.starts_with('&')).then(|| limit.parse().unwrap())
+    rest.contains("include=vector")
+        .then(|| limit.parse().unwrap())
 }
 
 #[test]
@@ -97,9 +98,7 @@ fn a_merge_reads_one_whole_object_beyond_those_that_it_compares() {
 
     world.run(MERGE).succeeds();
     let requests = world.sandbox.requests();
-    let asked = requests[before..]
-        .iter()
-        .filter_map(whole_objects_asked_in_range);
+    let asked = requests[before..].iter().filter_map(whole_objects_asked);
     assert_eq!(asked.max(), Some(2));
 }
 
@@ -112,7 +111,7 @@ fn a_merge_keeps_the_last_object_of_a_range_that_grows_after_its_listing() {
     let store = world.store().clone();
     let growth = Once::new();
     world.sandbox.on_request(move |request| {
-        if whole_objects_asked_in_range(request).is_some() {
+        if whole_objects_asked(request).is_some() && !request.path.contains("after=&") {
             growth.call_once(|| store.fill("Article", 50, 4, 2));
         }
     });
