@@ -127,7 +127,10 @@ impl BackupOptions {
             is_group_readable: self.is_group_readable,
             is_append_only: self.is_append_only,
         };
-        let storage = places.open(&self.destination, &session.context().policy, writing)?;
+        let mut storage = places.open(&self.destination, &session.context().policy, writing)?;
+        if let Some(wrap) = &session.wrap_destination {
+            storage = wrap(storage);
+        }
         Ok(match session.state.checkpoint() {
             Some(checkpoint) => checkpoint.wrap_with_ownership_check(storage),
             None => storage,

@@ -36,6 +36,7 @@ use crate::job::{Identity, JobId, Summary, Tally, Tuning};
 use crate::journal::{Claim, JobFolder, Opened, Reached, State, StateDir, StoreKind};
 use crate::printed;
 use crate::retry::Policy;
+use crate::storage::Storage;
 pub(super) use earlier_jobs::{advise_cancelling_first, outcome_of_finished_job};
 pub(super) use kept::describe_job_progress;
 pub(super) use report::add_to_report;
@@ -85,7 +86,12 @@ pub struct Session {
     pub tuning: Tuning,
     /// The connection settings with which this command reaches its server. A new job records them.
     pub reached: Option<Reached>,
+    /// Wraps the storage that a backup writes to, so that a test can watch the order of its writes and syncs.
+    pub wrap_destination: Option<WrapStorage>,
 }
+
+/// Puts another storage in front of the given one.
+type WrapStorage = Arc<dyn Fn(Arc<dyn Storage>) -> Arc<dyn Storage> + Send + Sync>;
 
 /// The boxed future of a running operation, such as a backup. It is boxed because a plain `async fn` would be compiled
 /// again in each crate that awaits it.
@@ -154,6 +160,7 @@ impl Session {
             stop,
             tuning: Tuning::default(),
             reached: None,
+            wrap_destination: None,
         }
     }
 

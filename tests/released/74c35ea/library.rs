@@ -159,6 +159,7 @@ fn session(folder: &Path, listener: Arc<Listener>) -> Session {
             part_bytes: None,
         },
         reached: None,
+        wrap_destination: None,
     }
 }
 

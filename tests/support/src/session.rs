@@ -53,6 +53,7 @@ pub fn session_reporting_to(state: &Path, reporter: Arc<dyn Reporter>) -> Sessio
             ..Tuning::default()
         },
         reached: None,
+        wrap_destination: None,
     }
 }
 
