@@ -22,4 +22,5 @@ mod usage;
 mod wrap;
 
 pub use crate::compat::args;
+pub use flags::{CommandLine, Environment, Refusal, command};
 pub use run::run;

@@ -12,7 +12,6 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use elysiactl::cli::args;
 use elysiactl::commands::state_at_source;
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
 use rustix::process::{Pid, Signal, kill_process};
@@ -325,7 +324,7 @@ const VERBS: [(&str, &[Case]); 4] = [
 
 #[test]
 fn every_flag_has_a_case_or_a_reason() {
-    let mut program = args::command();
+    let mut program = elysiactl::cli::command();
     program.build();
     let excused: BTreeSet<&str> = NOT_RESUMED
         .iter()

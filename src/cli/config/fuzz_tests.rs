@@ -39,7 +39,7 @@ fn reader() -> impl FnMut(&[u8]) -> bool {
         let text = String::from_utf8_lossy(input);
         let address = Address::parse(&text);
         let is_address = address.is_ok_and(|address| !address.grpc().to_string().is_empty());
-        let profile = profile::read(&path, "prod", &Default::default());
+        let profile = profile::load_profile_and_names(&path, "prod", &Default::default());
         let _ = Credential::KeyFile(path.clone()).read();
         let _ = Header::parse(&(*text).into());
         let fallback = weaviate_cli::read(&path);

@@ -400,11 +400,12 @@ impl ConfigFileParser<'_> {
 mod tests {
     use super::*;
 
-    fn read_text(text: &str, name: &str) -> Result<(Option<Profile>, Vec<String>)> {
+    fn read_text(text: &str, name: &str) -> Result<(Option<ProfileSettings>, Vec<String>)> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.toml");
         std::fs::write(&path, text).unwrap();
-        read(&path, name, &Environment::of([("HOME", "/home/me")])).map_err(|error| {
+        let environment = Environment::of([("HOME", "/home/me")]);
+        load_profile_and_names(&path, name, &environment).map_err(|error| {
             let shown = format!("{}/", folder.path().display());
             Error::new(error.kind(), error.message().replace(&shown, ""))
                 .with_hint(error.hint().unwrap_or(""))

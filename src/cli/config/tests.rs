@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use secrecy::ExposeSecret;
 
-use super::super::args::{Environment, Invocation, parse};
 use super::*;
+use crate::cli::flags::{CommandLine, Environment};
 use crate::error::Kind;
 
 /// A home folder with configuration files.
@@ -38,10 +38,10 @@ impl Home {
             .into_iter()
             .chain(flags.split_whitespace())
             .map(OsString::from);
-        let Invocation { cli, variables } = parse(words, &environment).unwrap();
+        let globals = CommandLine::parse(words, &environment).unwrap().globals;
         resolve(Request {
-            args: &cli.connection,
-            variables: &variables,
+            args: &globals.connection,
+            variables: &globals.variables,
             environment: &environment,
             purpose,
             job: None,

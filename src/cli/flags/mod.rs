@@ -75,11 +75,11 @@ pub fn command() -> clap::Command {
 
 /// A valid command line.
 #[derive(Clone, Debug)]
-pub(crate) struct CommandLine {
-    pub command: Command,
-    pub globals: GlobalConnectionFlags,
-    pub output: OutputArgs,
-    pub matches: ArgMatches,
+pub struct CommandLine {
+    pub(crate) command: Command,
+    pub(crate) globals: GlobalConnectionFlags,
+    pub(crate) output: OutputArgs,
+    pub(crate) matches: ArgMatches,
 }
 
 /// The flags about the server and the state directory, with their origins.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, Command};
-use elysiactl::cli::args;
 use support::program::{World, start};
 
 use crate::docs::pages;
@@ -120,7 +119,7 @@ fn section(path: &str, command: &Command, rows: &[Row], shared: &[Row]) -> Strin
 
 #[test]
 fn the_reference_of_the_commands_is_current() {
-    let mut program = args::command();
+    let mut program = elysiactl::cli::command();
     program.build();
     let leaves = leaves(&program, "");
     let jobs = leaves.iter().filter(|(path, _)| JOBS.contains(&&**path));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use elysiactl::cli::args::{self, Environment};
+use elysiactl::cli::{self, CommandLine, Environment, Refusal};
 
 use crate::docs::pages;
 
@@ -58,7 +58,7 @@ fn arguments(line: &str) -> Option<Vec<String>> {
         .map(|word| word.trim_end_matches([';', ')']).to_owned())
         .collect();
     // The name of the program in another role, such as that of an image, has no command behind it.
-    let command = args::command();
+    let command = cli::command();
     let is_command = |word: &String| word == "--version" || command.find_subcommand(word).is_some();
     words.first().is_some_and(is_command).then_some(words)
 }
@@ -73,18 +73,13 @@ fn every_command_line_in_deploy_is_valid() {
             };
             let line = ["elysiactl".to_owned()].into_iter().chain(words);
             let line: Vec<OsString> = line.map(OsString::from).collect();
-            // The public parser has no value for these commands.
-            if line.iter().any(|word| word == "drill" || word == "finish") {
-                args::command().try_get_matches_from(&line).unwrap();
-                continue;
-            }
             // The profile completes these; `recipes` runs them with it.
             if path.ends_with("backup.service") || path.contains("/base/") {
                 files.insert(path.clone());
                 continue;
             }
-            match args::parse(line.clone(), &Environment::default()) {
-                Err(args::Refusal::Usage(error)) => panic!("{path}: {line:?}: {error}"),
+            match CommandLine::parse(line.clone(), &Environment::default()) {
+                Err(Refusal::Usage(error)) => panic!("{path}: {line:?}: {error}"),
                 _ => files.insert(path.clone()),
             };
         }
@@ -100,7 +95,7 @@ fn every_command_line_in_deploy_is_valid() {
 
 #[test]
 fn every_variable_in_deploy_sets_a_flag() {
-    let mut command = args::command();
+    let mut command = cli::command();
     command.build();
     let mut flags = BTreeSet::new();
     let mut open = vec![&command];
