@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use elysiactl::archive::{Format, Reading};
-use elysiactl::commands::{
-    self, BackupRequest, ClearMethod, ClearRequest, RestoreRequest, Session, Subset, Unfinished,
-};
+use elysiactl::commands::{ClearMethod, Session, Subset, Unfinished};
 use elysiactl::engine::Stop;
 use elysiactl::error::Result;
 use elysiactl::event::Silent;
@@ -17,6 +15,7 @@ use elysiactl::journal::{Entry, StateDir, Store, StoreKind};
 use elysiactl::model::CollectionName;
 use elysiactl::retry::Policy;
 use elysiactl::weaviate::Connection;
+use support::{BackupRequest, ClearRequest, RestoreRequest, api};
 
 /// A journal that remembers nothing: what checkpoints cost is the difference to it.
 struct NoJournal(u64);
@@ -53,6 +52,7 @@ pub fn session(folder: &Path, workers: Option<u32>, has_journal: bool) -> Result
             ..Tuning::default()
         },
         reached: None,
+        wrap_destination: None,
     })
 }
 
@@ -68,7 +68,6 @@ pub async fn backup(
     let request = BackupRequest {
         connection: connection.clone(),
         collection: CollectionName::parse(collection)?,
-        group: Vec::new(),
         destination: folder.to_owned(),
         format,
         codec,
@@ -79,7 +78,6 @@ pub async fn backup(
         block_writes: None,
         labels: Default::default(),
         keep_last: None,
-        delivery: None,
         tenants: Vec::new(),
         subset: Subset {
             filter: filter.map(str::to_owned),
@@ -87,7 +85,7 @@ pub async fn backup(
         },
         inactive: elysiactl::commands::Inactive::Refuse,
     };
-    let outcome = commands::backup(session, &request).await?;
+    let outcome = api::backup(session, &request).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
     Ok(outcome.tally.accepted)
 }
@@ -115,9 +113,8 @@ pub async fn restore(
         reshape: Default::default(),
         reading: Reading::default(),
         force_schema: false,
-        retry: None,
     };
-    let outcome = commands::restore(session, &request).await?;
+    let outcome = api::restore(session, &request).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
     Ok(outcome.tally.accepted)
 }
@@ -133,7 +130,7 @@ pub async fn copy(
     let mut request = support::copy_request(source, target, to);
     request.reshape.patch = patch;
     request.collection = CollectionName::parse(from)?;
-    let outcome = commands::copy(session, &request).await?;
+    let outcome = api::copy_group(session, &[request]).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
     Ok(outcome.tally.accepted)
 }
@@ -157,8 +154,7 @@ pub async fn clear(
         with_new: false,
         block_writes: false,
     };
-    let plan = commands::plan_clear(session, &request).await?;
-    let outcome = commands::clear(session, &request, plan).await?;
+    let outcome = api::clear(session, &request, true).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
     Ok(objects)
 }

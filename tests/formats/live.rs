@@ -13,14 +13,15 @@ use std::process::Command;
 use std::time::Duration;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{
-    self, ClearMethod, ClearRequest, Session, backup, clear, plan_clear, restore, verify,
-};
+use elysiactl::commands::{self, ClearMethod, Session, verify};
 use elysiactl::format::Codec;
 use elysiactl::model::{CollectionName, Tenant};
 use elysiactl::sandbox::{Sandbox, Settings};
 use elysiactl::weaviate::{Client, Connection, Role};
-use support::{backup_request, real_server, restore_request, session_for_real_server};
+use support::api::{backup, clear, restore};
+use support::{
+    ClearRequest, backup_request, real_server, restore_request, session_for_real_server,
+};
 
 fn url() -> String {
     std::env::var("ELYSIACTL_TEST_URL").expect("ELYSIACTL_TEST_URL names the server")
@@ -186,9 +187,8 @@ async fn a_clear_leaves_the_same_definition_and_no_object_by_both_methods() {
             with_new: false,
             block_writes: false,
         };
-        let plan = plan_clear(&session, &request).await.unwrap();
         assert_eq!(
-            clear(&session, &request, plan).await.unwrap().exit_code,
+            clear(&session, &request, true).await.unwrap().exit_code,
             0,
             "{method:?}"
         );

@@ -7,7 +7,7 @@ use elysiactl::error::Kind;
 use elysiactl::journal::Obligation;
 use elysiactl::sandbox::{Activity, Settings, When};
 use elysiactl::weaviate::Connection;
-use support::status;
+use support::{api, status};
 
 use crate::clear::fixture::{CREATION, ClearFixture, DELETION, NAME, NEXT_SECOND, OBJECTS};
 
@@ -129,7 +129,7 @@ async fn obligations_are_kept_while_the_server_is_down() {
     session.policy.patience = Some(Duration::from_millis(50));
     let id = fixture.jobs().remove(0).id;
     let away = fixture.request.connection.clone();
-    let error = commands::cancel_job(&session, &id, &away, false).await;
+    let error = api::cancel_job(&session, &id, &away).await;
     let error = error.unwrap_err();
     assert_eq!(error.kind(), Kind::Exhausted);
     assert!(
@@ -288,13 +288,18 @@ async fn objects_added_after_the_confirmation_need_a_new_one() {
     for fixture in both().await {
         fixture.break_at(DELETION, 1).await;
         let session = fixture.session();
-        let plan = commands::plan_clear(&session, &fixture.request).await;
-        assert!(plan.unwrap().is_resumed);
+        // Without new objects, the clear gets as far as the deletion again, and asks nothing.
+        let refusal = fixture.fault(DELETION, When::Always, status(401));
+        let stopped = fixture.clear_unasked().await.unwrap_err();
+        assert_eq!(stopped.kind(), Kind::Unauthorised, "{stopped}");
+        assert!(fixture.struck(refusal) > 0);
+        fixture.sandbox.faults().clear();
+
         fixture.store().fill(NAME, 50, 8, 9);
-        let plan = commands::plan_clear(&session, &fixture.request).await;
-        assert!(!plan.unwrap().is_resumed);
+        let asked = fixture.clear_unasked().await.unwrap_err();
+        assert_eq!(asked.kind(), Kind::Declined, "{asked}");
         let id = fixture.jobs().remove(0).id;
-        let resumed = commands::resume_job(&session, &id, &fixture.request.connection).await;
+        let resumed = api::resume_job(&session, &id, &fixture.request.connection).await;
         assert_eq!(resumed.unwrap_err().kind(), Kind::Mismatch);
         assert_eq!(fixture.store().count(NAME), OBJECTS + 50);
         assert_eq!(fixture.clear().await.unwrap().exit_code, 0);
@@ -308,9 +313,9 @@ async fn a_restart_deletes_no_more_than_its_plan_has_shown() {
         fixture.break_at(DELETION, 1).await;
         let mut session = fixture.session();
         session.unfinished = Unfinished::Restart;
-        let plan = commands::plan_clear(&session, &fixture.request).await;
-        fixture.store().fill(NAME, 50, 8, 9);
-        let outcome = commands::clear(&session, &fixture.request, plan.unwrap()).await;
+        let store = fixture.store().clone();
+        let write = move || store.fill(NAME, 50, 8, 9);
+        let outcome = api::clear_after(&session, &fixture.request, write).await;
         assert_eq!(outcome.unwrap_err().kind(), Kind::Difference);
         assert_eq!(fixture.store().count(NAME), OBJECTS + 50);
     }

@@ -1,11 +1,13 @@
 //! Clears that delete objects in batches by their ids.
 
-use elysiactl::commands::{self, ClearInactive, ClearMethod};
+use std::net::SocketAddr;
+
+use elysiactl::commands::{ClearInactive, ClearMethod};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Activity, Fault, Settings, Store, When, sample_id};
 use elysiactl::weaviate::Transport;
 use serde_json::json;
-use support::{post, status};
+use support::{api, post, status};
 
 use crate::clear::fixture::{ClearFixture, NAME, NEXT_SECOND, OBJECTS, filled, make_with_tenants};
 
@@ -81,15 +83,14 @@ async fn objects_written_during_the_clear_are_kept_and_counted() {
 }
 
 /// One more object, and another version of one that was there.
-async fn write(fixture: &ClearFixture) {
-    let address = fixture.sandbox.addr();
+fn write(address: SocketAddr) {
     let new = sample_id(NAME, 5, 0);
     let objects = [new, sample_id(NAME, 1, 3)].map(|id| {
         json!({"class": NAME, "id": id.to_string(), "properties": {"title": "written meanwhile"}})
     });
     let body = json!({"objects": objects}).to_string();
-    let reply = tokio::task::spawn_blocking(move || post(address, "/v1/batch/objects", &body));
-    assert!(reply.await.unwrap().starts_with("HTTP/1.1 200"));
+    let reply = tokio::task::block_in_place(|| post(address, "/v1/batch/objects", &body));
+    assert!(reply.starts_with("HTTP/1.1 200"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,11 +98,13 @@ async fn what_is_written_after_the_plan_is_kept_and_counted() {
     for transport in [Transport::Rest, Transport::Grpc] {
         let mut fixture = by_id().await;
         fixture.request.connection.transport = transport;
-        let session = fixture.session();
-        let plan = commands::plan_clear(&session, &fixture.request).await;
-        fixture.store().advance_clock(NEXT_SECOND);
-        write(&fixture).await;
-        let outcome = commands::clear(&session, &fixture.request, plan.unwrap()).await;
+        let store = fixture.store().clone();
+        let address = fixture.sandbox.addr();
+        let meanwhile = move || {
+            store.advance_clock(NEXT_SECOND);
+            write(address);
+        };
+        let outcome = api::clear_after(&fixture.session(), &fixture.request, meanwhile).await;
         let outcome = outcome.unwrap();
         let note = "not deleted: 2 objects created or changed after the start of the job";
         assert_eq!(
@@ -123,12 +126,8 @@ async fn a_resumed_clear_is_not_asked_about_again_and_keeps_what_was_written_sin
     fixture.break_at(BATCHES, 1).await;
     fixture.store().advance_clock(NEXT_SECOND);
     fixture.store().fill(NAME, 50, 8, 9);
-    write(&fixture).await;
-    let session = fixture.session();
-    let plan = commands::plan_clear(&session, &fixture.request).await;
-    let plan = plan.unwrap();
-    assert!(plan.is_resumed);
-    let outcome = commands::clear(&session, &fixture.request, plan).await;
+    write(fixture.sandbox.addr());
+    let outcome = fixture.clear_unasked().await;
     assert_eq!(
         (outcome.unwrap().exit_code, fixture.store().count(NAME)),
         (3, 52)
@@ -292,8 +291,8 @@ async fn a_resume_does_not_clear_a_recreated_collection() {
         let theirs = fixture.store().dump(NAME);
         if tenants {
             // Nothing was deleted yet, so the new plan must be confirmed.
-            let plan = commands::plan_clear(&fixture.session(), &fixture.request).await;
-            assert!(!plan.unwrap().is_resumed);
+            let asked = fixture.clear_unasked().await.unwrap_err();
+            assert_eq!(asked.kind(), Kind::Declined, "{asked}");
         } else {
             assert_eq!(fixture.kind().await, Kind::Mismatch)
         }

@@ -4,14 +4,12 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use elysiactl::commands::{
-    self, ClearInactive, ClearMethod, ClearRequest, Outcome, Session, Unfinished,
-};
+use elysiactl::commands::{self, ClearInactive, ClearMethod, Outcome, Session, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::journal::{Listed, StateDir, StoreKind};
 use elysiactl::sandbox::{Activity, Sandbox, Settings, Store, When, sample_definition};
 use serde_json::{Value, json};
-use support::{COLLECTION, Fixture, status};
+use support::{COLLECTION, ClearRequest, Fixture, api, status};
 
 pub const NAME: &str = COLLECTION;
 /// The state directory.
@@ -85,8 +83,12 @@ impl ClearFixture {
     }
 
     pub async fn clear_in(&self, session: &Session) -> Result<Outcome> {
-        let plan = commands::plan_clear(session, &self.request).await?;
-        commands::clear(session, &self.request, plan).await
+        api::clear(session, &self.request, true).await
+    }
+
+    /// Answers a question with no, so that only a clear that asks none deletes anything.
+    pub async fn clear_unasked(&self) -> Result<Outcome> {
+        api::clear(&self.session(), &self.request, false).await
     }
 
     pub async fn restart(&self) -> Result<Outcome> {
@@ -97,7 +99,7 @@ impl ClearFixture {
 
     pub async fn cancel(&self) -> Result<()> {
         let id = self.jobs().remove(0).id;
-        commands::cancel_job(&self.session(), &id, &self.request.connection, false).await
+        api::cancel_job(&self.session(), &id, &self.request.connection).await
     }
 
     /// Moves to another server with the same data and the same jobs.

@@ -1,10 +1,10 @@
 //! Clears that delete and re-create the collection.
 
-use elysiactl::commands::{self, ClearInactive, ClearMethod};
+use elysiactl::commands::{ClearInactive, ClearMethod};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Settings, Store, When, sample_definition};
 use serde_json::json;
-use support::{clear_request, status};
+use support::{api, clear_request, status};
 
 use crate::clear::fixture::{
     CREATION, ClearFixture, DELETION, NAME, OBJECTS, filled, make_with_tenants,
@@ -104,7 +104,7 @@ async fn an_alias_is_refused_with_the_real_name() {
     let fixture = ClearFixture::plain().await;
     fixture.store().add_alias("Essay", NAME);
     let request = clear_request(&support::rest(&fixture.sandbox), "Essay");
-    let refused = commands::plan_clear(&fixture.session(), &request).await;
+    let refused = api::plan_clear(&fixture.session(), &request).await;
     let error = refused.err().unwrap();
     assert!(error.hint().unwrap().contains("`Article`"), "{error}");
     assert_eq!(fixture.store().count(NAME), OBJECTS);
@@ -266,8 +266,8 @@ async fn the_plan_names_the_collections_that_refer_to_this_one() {
     let definition = json!({"class": "Review", "vectorizer": "none", "properties": [by]});
     store.create(&definition).unwrap();
     let fixture = ClearFixture::of(store, Settings::default()).await;
-    let plan = commands::plan_clear(&fixture.session(), &fixture.request).await;
-    let plan = plan.unwrap().plan;
+    let plan = api::plan_clear(&fixture.session(), &fixture.request).await;
+    let plan = plan.unwrap();
     assert_eq!(plan.members["referred_to_by"], json!(["Review.about"]));
     let words = "Review.about; these references will point to missing objects";
     assert!(
@@ -312,11 +312,9 @@ async fn a_collection_that_is_written_all_the_time_is_deleted_if_that_is_asked_f
             for with_new in [false, true] {
                 fixture.request.with_new = with_new;
                 let session = fixture.session();
-                let plan = commands::plan_clear(&session, &fixture.request)
-                    .await
-                    .unwrap();
-                fixture.store().fill(NAME, 50, 8, 9 + u64::from(with_new));
-                let outcome = commands::clear(&session, &fixture.request, plan).await;
+                let store = fixture.store().clone();
+                let write = move || store.fill(NAME, 50, 8, 9 + u64::from(with_new));
+                let outcome = api::clear_after(&session, &fixture.request, write).await;
                 if with_new {
                     assert_eq!(outcome.unwrap().exit_code, 0)
                 } else {

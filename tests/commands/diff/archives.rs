@@ -6,6 +6,7 @@ use elysiactl::error::Kind;
 use elysiactl::format::Codec;
 use elysiactl::sandbox::Activity;
 use serde_json::{Value, json};
+use support::api;
 
 use crate::diff::fixture::*;
 
@@ -207,9 +208,7 @@ async fn an_archive_without_vectors_or_objects_never_counts_as_identical() {
     let folder = fixture.path().join("out");
     let mut request = support::backup_request(&support::rest(&fixture.sandbox), "One", &folder);
     request.with_vectors = false;
-    let saved = elysiactl::commands::backup(&fixture.session(), &request)
-        .await
-        .unwrap();
+    let saved = api::backup(&fixture.session(), &request).await.unwrap();
     let path = saved.archive.unwrap();
     let found = fixture
         .diff(archive(&path), fixture.live("One"))
@@ -222,9 +221,7 @@ async fn an_archive_without_vectors_or_objects_never_counts_as_identical() {
     );
     assert_eq!((found.one.objects, found.two.objects), (25, 25));
     request.with_data = false;
-    let saved = elysiactl::commands::backup(&fixture.session(), &request)
-        .await
-        .unwrap();
+    let saved = api::backup(&fixture.session(), &request).await.unwrap();
     let found = fixture
         .diff(archive(&saved.archive.unwrap()), fixture.live("One"))
         .await

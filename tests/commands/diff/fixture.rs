@@ -4,9 +4,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{
-    Comparison, DiffRequest, Difference, End, Inactive, Session, backup, diff,
-};
+use elysiactl::commands::{Comparison, DiffRequest, Difference, End, Inactive, Session, diff};
 use elysiactl::error::Result;
 use elysiactl::format::Codec;
 use elysiactl::model::CollectionName;
@@ -14,6 +12,7 @@ use elysiactl::sandbox::{Activity, Store};
 use elysiactl::weaviate::Connection;
 use serde_json::{Value, json};
 use support::Fixture;
+use support::api::backup;
 use uuid::Uuid;
 
 /// A fixture with two collections.

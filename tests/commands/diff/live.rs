@@ -4,10 +4,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Comparison, Inactive, Outcome, backup, list_jobs, restore, verify_live};
+use elysiactl::commands::{Comparison, Inactive, Outcome, list_jobs, verify_live};
 use elysiactl::format::Codec;
 use elysiactl::sandbox::{Activity, ObjectFault, RequestInfo, Snapshot};
 use serde_json::{Value, json};
+use support::api::{backup, restore};
 use support::{backup_request, post, restore_request};
 
 use crate::diff::fixture::*;

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use elysiactl::archive::{Archive, Format};
-use elysiactl::commands::{Comparison, DiffRequest, Difference, backup, diff};
+use elysiactl::commands::{Comparison, DiffRequest, Difference, diff};
 use elysiactl::model::Key;
 use elysiactl::sandbox::{Activity, Store};
 use serde_json::{Value, json};
+use support::api::backup;
 use support::backup_request;
 
 use crate::diff::fixture::*;

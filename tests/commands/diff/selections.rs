@@ -3,15 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{
-    Comparison, Difference, Inactive, Outcome, backup, list_jobs, restore, verify_live,
-};
+use elysiactl::commands::{Comparison, Difference, Inactive, Outcome, list_jobs, verify_live};
 use elysiactl::error::{Kind, Result};
 use elysiactl::format::Codec;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Rule, When};
 use serde_json::{Value, json};
-use support::{backup_request, rest, restore_request, unavailable};
+use support::api::{backup, restore};
+use support::{RestoreRequest, backup_request, rest, restore_request, unavailable};
 
 use crate::diff::fixture::*;
 
@@ -108,7 +107,7 @@ fn tenants_of(fixture: &DiffFixture) -> Vec<String> {
 async fn try_restore(
     fixture: &DiffFixture,
     path: &Path,
-    ask: impl FnOnce(&mut elysiactl::commands::RestoreRequest),
+    ask: impl FnOnce(&mut RestoreRequest),
 ) -> Result<Outcome> {
     let mut request = restore_request(&rest(&fixture.sandbox), path, Some("Copy"));
     ask(&mut request);
@@ -118,7 +117,7 @@ async fn try_restore(
 async fn restored(
     fixture: &DiffFixture,
     path: &Path,
-    ask: impl FnOnce(&mut elysiactl::commands::RestoreRequest),
+    ask: impl FnOnce(&mut RestoreRequest),
 ) -> Outcome {
     try_restore(fixture, path, ask).await.unwrap()
 }

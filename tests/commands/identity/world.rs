@@ -4,16 +4,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use elysiactl::commands::{
-    BackupRequest, ClearInactive, ClearMethod, ClearRequest, CopyRequest, Inactive, RestoreRequest,
-    Session, Unfinished,
-};
+use elysiactl::commands::{ClearInactive, ClearMethod, Inactive, Session, Unfinished};
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, When, sample_definition,
 };
 use elysiactl::weaviate::Connection;
 use serde_json::json;
-use support::{backup_request, clear_request, copy_request, rest, restore_request};
+use support::{
+    BackupRequest, ClearRequest, CopyRequest, RestoreRequest, backup_request, clear_request,
+    copy_request, rest, restore_request,
+};
 
 pub const NAME: &str = "Article";
 pub const OBJECTS: usize = 120;

@@ -3,13 +3,12 @@
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use elysiactl::commands;
 use elysiactl::event::{Event, Reporter};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
-use support::Fixture;
 use support::program::World;
 use support::sample;
+use support::{Fixture, api};
 
 use super::{back_up, world_with};
 
@@ -111,7 +110,7 @@ async fn the_check_knows_its_total() {
     let steps = Arc::new(Steps::default());
     request.verify = true;
     session.reporter = steps.clone();
-    commands::restore(&session, &request).await.unwrap();
+    api::restore(&session, &request).await.unwrap();
     let expected = [4_000, 4_500].map(|done| (done, Some(4_500)));
     assert_eq!(steps.0.lock().unwrap().1, expected);
 }

@@ -5,6 +5,7 @@ use std::fs;
 use elysiactl::sandbox::sample_definition;
 use rustix::process::Signal;
 use serde_json::json;
+use support::api;
 use support::program::{Ended, Exit, Pty, Running, World, start};
 
 use super::points::{ALL, write};
@@ -127,7 +128,7 @@ fn the_library_also_saves_a_restored_collection_again() {
     world.run(GO_BACK).succeeds();
     let session = support::session(&world.state_dir());
     let server = world.sandbox.connection();
-    let resume = elysiactl::commands::resume_job(&session, &job, &server);
+    let resume = api::resume_job(&session, &job, &server);
     let outcome = tokio::runtime::Runtime::new().unwrap().block_on(resume);
     assert_eq!(outcome.unwrap().exit_code, 0);
     assert_recovers(&world);

@@ -7,13 +7,12 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::backup_into;
 use elysiactl::error::Result;
 use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::format::Codec;
 use elysiactl::job::{LaneId, Step};
 use elysiactl::journal::{Entry, Store, StoreKind};
-use elysiactl::storage::{Call, Hooked, Local};
+use elysiactl::storage::{Call, Hooked};
 use elysiactl::weaviate::Transport;
 use support::api::{backup, restore};
 use support::sandbox_with;
@@ -79,11 +78,14 @@ async fn nothing_is_committed_before_the_archive_is_synced() {
         let sandbox = sandbox_with(COLLECTION, 200).await;
         let dirty: Arc<Mutex<BTreeSet<String>>> = Arc::default();
         let written = dirty.clone();
-        let storage = Hooked::new(Arc::new(Local::at(scene.backups())), move |call| {
+        let writes = Arc::new(AtomicBool::new(false));
+        let has_written = writes.clone();
+        let listener = move |call: &Call| {
             let mut dirty = written.lock().unwrap();
             match call {
                 Call::Write { key, .. } | Call::Truncate { key, .. } => {
                     dirty.insert(key.clone());
+                    writes.store(true, Ordering::SeqCst);
                 }
                 Call::Sync(key) => {
                     dirty.remove(key);
@@ -91,20 +93,22 @@ async fn nothing_is_committed_before_the_archive_is_synced() {
                 _ => {}
             }
             Ok(())
-        });
+        };
         let commits = Arc::new(Mutex::new(0));
         let counted = commits.clone();
-        let (session, _) = watching(&scene, Arc::new(Silent), move |entries| {
+        let (mut session, _) = watching(&scene, Arc::new(Silent), move |entries| {
             if entries.iter().any(counts_on_the_archive) {
                 *counted.lock().unwrap() += 1;
                 let dirty = dirty.lock().unwrap();
                 assert!(dirty.is_empty(), "not synced: {dirty:?}");
             }
         });
+        session.wrap_destination = Some(Arc::new(move |storage| {
+            Arc::new(Hooked::new(storage, listener.clone()))
+        }));
         let request = scene.backup_request(&sandbox.connection());
-        backup_into(&session, &request, Arc::new(storage))
-            .await
-            .unwrap();
+        backup(&session, &request).await.unwrap();
+        assert!(has_written.load(Ordering::SeqCst));
         assert!(*commits.lock().unwrap() > 8);
     }
 }
@@ -185,8 +189,7 @@ async fn the_journal_is_closed_before_it_is_deleted() {
     let (session, is_closed) = watching(&scene, listener.clone(), |_| {});
     *listener.is_closed.lock().unwrap() = Some(is_closed);
     let request = scene.backup_request(&sandbox.connection());
-    let storage = Arc::new(Local::at(scene.backups()));
-    backup_into(&session, &request, storage).await.unwrap();
+    backup(&session, &request).await.unwrap();
     assert!(listener.was_closed.load(Ordering::SeqCst));
     assert_eq!(listener.told.lock().unwrap().len(), 4);
 }
@@ -256,8 +259,7 @@ async fn batches_of_a_document_are_committed_in_the_order_of_their_places() {
         }
     });
     let request = scene.backup_request(&sandbox.connection());
-    let storage = Arc::new(Local::at(scene.backups()));
-    backup_into(&session, &request, storage).await.unwrap();
+    backup(&session, &request).await.unwrap();
     assert!(end.lock().unwrap().1.len() > 1, "one lane cannot show it");
 }
 

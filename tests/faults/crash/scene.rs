@@ -6,10 +6,7 @@ use std::time::Duration;
 
 use elysiactl::api::RestoreOptions;
 use elysiactl::archive::Format;
-use elysiactl::commands::{
-    self, BackupRequest, BlockWrites, ClearMethod, ClearRequest, CopyRequest, Outcome,
-    RestoreRequest, Session,
-};
+use elysiactl::commands::{self, BlockWrites, ClearMethod, Outcome, Session};
 use elysiactl::error::Result;
 use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::format::Codec;
@@ -17,10 +14,10 @@ use elysiactl::job::{Tally, Tuning};
 use elysiactl::journal::{Listed, StateDir, StoreKind};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings, Snapshot, Store};
-use elysiactl::storage::Local;
 use elysiactl::weaviate::{Connection, Transport};
 use support::api;
 use support::program::is_lasting;
+use support::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};
 
 use crate::crash::camera::{Camera, Picture, Told, WatchedStorage, WatchedStore};
 
@@ -224,10 +221,11 @@ impl Scene {
         let server = sandbox.connection();
         let outcome = match &self.deed {
             Deed::Backup(..) => {
-                let local = Arc::new(Local::at(self.backups()));
-                let storage = Arc::new(WatchedStorage(camera.clone(), local));
-                // Only this call takes a storage. Every picture is resumed through `api`.
-                commands::backup_into(&session, &self.backup_request(&server), storage).await
+                let watching = camera.clone();
+                session.wrap_destination = Some(Arc::new(move |storage| {
+                    Arc::new(WatchedStorage(watching.clone(), storage))
+                }));
+                api::backup(&session, &self.backup_request(&server)).await
             }
             Deed::Restore(_) => api::restore(&session, &self.restore_request(&server)).await,
             Deed::Group(archives) => {

@@ -3,11 +3,12 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::commands::{Outcome, Session, backup};
+use elysiactl::commands::{Outcome, Session};
 use elysiactl::error::{Kind, Result};
 use elysiactl::event::{Event, Reporter};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
+use support::api::backup;
 use support::program::{Exit, World};
 
 use crate::hosts::leases::{BACKUP, from_elsewhere, leases, lost, write_lease};

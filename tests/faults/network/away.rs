@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use elysiactl::commands::{self, ClearMethod, ClearRequest, DiffRequest, End, Outcome, Unfinished};
+use elysiactl::commands::{self, ClearMethod, DiffRequest, End, Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Settings, When, sample_definition};
 use serde_json::json;
-use support::{Fixture, clear_request, post};
+use support::{ClearRequest, Fixture, api, clear_request, post};
 
 use crate::network::calls::{PAGES, shown};
 
@@ -30,7 +30,7 @@ async fn an_incomplete_collection_is_not_backed_up_compared_or_cleared() {
     assert!(saved.message().contains("shard"), "{}", shown(&saved));
     let mut request = clear_request(&fixture.connection(), "Article");
     request.method = ClearMethod::ById;
-    let cleared = commands::plan_clear(&fixture.session("clear"), &request).await;
+    let cleared = api::plan_clear(&fixture.session("clear"), &request).await;
     assert_eq!(cleared.err().unwrap().kind(), Kind::Exhausted);
     let compared = commands::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
     assert_eq!(compared.err().unwrap().kind(), Kind::Exhausted);
@@ -93,7 +93,7 @@ async fn backed_up(fixture: &Fixture, allowed: bool) -> Result<Outcome> {
     request.connection.allow_degraded = allowed;
     let mut session = fixture.session("backup");
     session.unfinished = Unfinished::Resume;
-    commands::backup(&session, &request).await
+    api::backup(&session, &request).await
 }
 
 async fn restored(fixture: &Fixture, saved: &Outcome, allowed: bool) -> Result<Outcome> {
@@ -102,7 +102,7 @@ async fn restored(fixture: &Fixture, saved: &Outcome, allowed: bool) -> Result<O
     request.connection.allow_degraded = allowed;
     let mut session = fixture.session("restore");
     session.unfinished = Unfinished::Resume;
-    commands::restore(&session, &request).await
+    api::restore(&session, &request).await
 }
 
 async fn cleared(fixture: &Fixture, allowed: bool) -> Result<Outcome> {
@@ -112,9 +112,7 @@ async fn cleared(fixture: &Fixture, allowed: bool) -> Result<Outcome> {
         method: ClearMethod::ById,
         ..clear_request(&connection, "Article")
     };
-    let session = fixture.session("clear");
-    let plan = commands::plan_clear(&session, &request).await?;
-    commands::clear(&session, &request, plan).await
+    fixture.clear(&request).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,7 @@
 //! A link that never carries a request of the usual size.
 
 use elysiactl::weaviate::Transport;
-use support::Fixture;
+use support::{Fixture, api};
 
 use crate::network::calls::CALLS;
 use crate::network::relay::Relay;
@@ -19,14 +19,14 @@ async fn pages_and_batches_shrink_until_they_pass_between_two_cuts() {
 
         let mut request = fixture.backup_request();
         request.connection.url.clone_from(&rest);
-        let saved = elysiactl::commands::backup(&fixture.session("cut"), &request)
+        let saved = api::backup(&fixture.session("cut"), &request)
             .await
             .unwrap();
         assert_eq!((saved.exit_code, saved.tally.accepted), (0, 120));
 
         let mut request = fixture.restore_request(&archive, "Copy");
         request.connection.url = rest;
-        let back = elysiactl::commands::restore(&fixture.session("cut"), &request)
+        let back = api::restore(&fixture.session("cut"), &request)
             .await
             .unwrap();
         assert_eq!(back.exit_code, 0, "{back:?}");

@@ -4,14 +4,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use elysiactl::commands::{
-    self, ClearMethod, ClearRequest, Inactive, Outcome, backup, restore, verify,
-};
+use elysiactl::commands::{ClearMethod, Inactive, Outcome, verify};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::{Activity, Dumped, Sandbox, Settings, Store, sample_definition};
 use elysiactl::weaviate::Transport;
 use serde_json::{Value, json};
-use support::{Fixture, clear_request, post};
+use support::api::{backup, restore};
+use support::{ClearRequest, Fixture, clear_request, post};
 use uuid::Uuid;
 
 use crate::network::calls::shown;
@@ -54,9 +53,7 @@ async fn clear(fixture: &Fixture) -> Result<Outcome> {
         method: ClearMethod::ById,
         ..clear_request(&fixture.connection(), "Article")
     };
-    let session = fixture.session("clear");
-    let plan = commands::plan_clear(&session, &request).await?;
-    commands::clear(&session, &request, plan).await
+    fixture.clear(&request).await
 }
 
 /// All data including times, which reveal even a repeated write.

@@ -4,11 +4,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use elysiactl::commands::restore;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Settings, UsageLimits, When, sample_definition};
 use elysiactl::weaviate::{Client, Connection, Role};
 use serde_json::json;
+use support::api::restore;
 use support::{Fixture, status};
 
 use crate::network::calls::{BATCHES, PAGES, shown};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, ObjectFault, Settings, When};
 use elysiactl::weaviate::Transport;
-use support::{Fixture, status};
+use support::{Fixture, api, status};
 use uuid::Uuid;
 
 use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample, shown};
@@ -89,9 +89,7 @@ async fn without_grpc_the_run_uses_rest_with_a_warning_or_fails_if_grpc_was_requ
     let mut bare = fixture.restore_request(&archive, "Other");
     bare.connection.transport = Transport::Grpc;
     let session = fixture.session("other");
-    let error = elysiactl::commands::restore(&session, &bare)
-        .await
-        .unwrap_err();
+    let error = api::restore(&session, &bare).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Exhausted, "{}", shown(&error));
     assert!(fixture.sandbox.store().definition("Other").is_none());
 }
@@ -133,7 +131,7 @@ async fn a_server_with_a_small_maximum_page_size_can_be_read_and_compared() {
     fixture.sandbox.store().fill("Article", 120, 4, 1);
     let mut request = fixture.backup_request();
     request.verify = true;
-    let saved = elysiactl::commands::backup(&fixture.session("few"), &request)
+    let saved = api::backup(&fixture.session("few"), &request)
         .await
         .unwrap();
     assert_eq!((saved.exit_code, saved.tally.accepted), (0, 120));

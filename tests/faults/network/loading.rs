@@ -2,9 +2,10 @@
 
 use axum::body::Body;
 use axum::http::Response;
-use elysiactl::commands::{ClearMethod, clear, plan_clear};
+use elysiactl::commands::ClearMethod;
 use elysiactl::sandbox::{Fault, Rule, When};
 use elysiactl::weaviate::Transport;
+use support::api::clear_after;
 use support::{Fixture, clear_request, status};
 
 use crate::network::calls::{CALLS, PAGES, SEARCHES, shown};
@@ -88,10 +89,18 @@ async fn a_collection_that_is_not_loaded_yet_is_not_considered_replaced() {
     let mut request = clear_request(&fixture.connection(), "Article");
     request.method = ClearMethod::ById;
     let session = fixture.session("clear");
-    let plan = plan_clear(&session, &request).await.unwrap();
-    fixture.fault(("GET", "/v1/schema/Article"), When::Nth(1..=1), not_found());
-    fixture.fault(READY, When::Nth(1..=3), status(503));
-    let cleared = clear(&session, &request, plan).await;
+    let faults = fixture.sandbox.faults().clone();
+    let restart = move || {
+        faults.add(Rule::new(
+            "GET",
+            "/v1/schema/Article",
+            When::Nth(1..=1),
+            not_found(),
+        ));
+        let (method, path) = READY;
+        faults.add(Rule::new(method, path, When::Nth(1..=3), status(503)));
+    };
+    let cleared = clear_after(&session, &request, restart).await;
     let cleared = cleared.unwrap_or_else(|error| panic!("{}", shown(&error)));
     assert_eq!(cleared.exit_code, 0, "{cleared:?}");
     assert!(fixture.sandbox.store().dump("Article").is_empty());

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use elysiactl::commands::{clear, plan_clear};
 use elysiactl::error::Kind;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, When};
 use elysiactl::weaviate::{Client, Role, ShardStatus, Transport};
+use support::api::clear;
 use support::{Fixture, clear_request};
 
 use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES};
@@ -143,8 +143,7 @@ async fn a_clear_by_id_that_times_out_deletes_in_parts_even_after_a_resume() {
         let run = async |patience: Duration| {
             let mut session = fixture.session("clear");
             session.policy.patience = Some(patience);
-            let plan = plan_clear(&session, &request).await?;
-            clear(&session, &request, plan).await
+            clear(&session, &request, true).await
         };
         if is_resumed {
             let error = run(Duration::from_millis(100)).await.unwrap_err();

@@ -4,9 +4,10 @@
 use std::path::Path;
 
 use elysiactl::archive::Archive;
-use elysiactl::commands::{backup, restore, verify};
+use elysiactl::commands::verify;
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Store, When};
 use elysiactl::weaviate::Transport;
+use support::api::{backup, restore};
 use support::{Fixture, status};
 
 use crate::network::calls::{shown, with_everything};

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use elysiactl::commands::{
-    ClearInactive, ClearMethod, ClearRequest, DiffRequest, End, Inactive, backup, clear, diff,
-    list_collections, plan_clear, restore, verify_live,
+    ClearInactive, ClearMethod, DiffRequest, End, Inactive, diff, list_collections, verify_live,
 };
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use elysiactl::weaviate::Transport;
 use serde_json::json;
-use support::{Fixture, clear_request, status};
+use support::api::{backup, restore};
+use support::{ClearRequest, Fixture, clear_request, status};
 
 use crate::network::calls::shown;
 
@@ -105,9 +105,7 @@ async fn assert_cleared(fixture: &Fixture, name: &str, method: ClearMethod, tena
         },
         ..clear_request(&fixture.connection(), name)
     };
-    let session = fixture.session("clear");
-    let plan = plan_clear(&session, &request).await.unwrap();
-    let cleared = clear(&session, &request, plan).await.unwrap();
+    let cleared = fixture.clear(&request).await.unwrap();
     assert_eq!(cleared.exit_code, 0, "{method:?}: {cleared:?}");
 }
 

@@ -7,10 +7,10 @@
 use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{backup, restore};
 use elysiactl::format::Codec;
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
+use support::api::{backup, restore};
 use support::program::World;
 use support::{backup_request, folder_and_session, restore_request};
 use uuid::Uuid;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Inactive, Outcome, Session, backup, restore, verify};
+use elysiactl::commands::{Inactive, Outcome, Session, verify};
 use elysiactl::engine::Stop;
 use elysiactl::error::{Error, Kind, Result};
 use elysiactl::event::{Event, Reporter};
@@ -21,6 +21,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 use serde_json::{Value, json};
 use shapes::{Shape, shape};
+use support::api::{backup, restore};
 use support::sample;
 use support::{backup_request, restore_request, session_reporting_to};
 use world::{World, body, definition, world};

@@ -1,11 +1,12 @@
 //! Restores with a changed definition, and definitions with settings that the target does not know.
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{Outcome, Reshape, backup, list_jobs, restore};
+use elysiactl::commands::{Outcome, Reshape, list_jobs};
 use elysiactl::error::{Error, Kind};
 use elysiactl::model::Definition;
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
+use support::api::{backup, restore, resume_job};
 use support::{
     self, backup_request, folder_and_session, restore_request, sandbox_with, session, unavailable,
 };
@@ -140,7 +141,6 @@ async fn settings_that_an_older_server_lacks_are_refused_without_force_schema() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "thorough"]
 async fn a_restore_with_a_changed_definition_is_resumed_by_its_id() {
-    use elysiactl::commands::resume_job;
     use elysiactl::sandbox::{Rule, When};
     let source = sandbox_with("Article", 300).await;
     let folder = tempfile::tempdir().unwrap();

@@ -3,9 +3,10 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use elysiactl::commands::{backup, list_jobs, restore};
+use elysiactl::commands::list_jobs;
 use elysiactl::sandbox::Sandbox;
 use serde_json::{Value, json};
+use support::api::{backup, restore};
 use support::{backup_request, rest, restore_request, sandbox_with, session};
 
 /// The definition and the objects of a document of the collection.

@@ -4,10 +4,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use elysiactl::commands::{Outcome, Session, list_jobs, restore};
+use elysiactl::commands::{Outcome, Session, list_jobs};
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Settings, When};
 use serde_json::{Value, json};
+use support::api::{self, restore};
 use support::{folder_and_session, rest, restore_request, unavailable};
 
 /// A server with a collection, a document to restore, and a session.
@@ -326,7 +327,7 @@ async fn waiting_lanes_send_nothing_if_the_first_batch_is_rejected() {
     let mut saved =
         support::backup_request(&source.connection(), "Article", &folder.path().join("out"));
     saved.format = elysiactl::archive::Format::Jsonl;
-    let saved = elysiactl::commands::backup(&alone, &saved).await.unwrap();
+    let saved = api::backup(&alone, &saved).await.unwrap();
     let mut definition = source.store().definition("Article").unwrap();
     definition["class"] = json!("Other");
     for property in definition["properties"].as_array_mut().unwrap() {

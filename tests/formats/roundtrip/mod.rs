@@ -13,13 +13,14 @@ mod vectors;
 use std::sync::Arc;
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{backup, restore, verify};
+use elysiactl::commands::verify;
 use elysiactl::format::Codec;
 use elysiactl::job::{Bounds, Cursor, Lane};
 use elysiactl::model::{CollectionName, Key, ObjectId, Tenant};
 use elysiactl::pipe::{Budget, Source};
 use elysiactl::sandbox::{Sandbox, Settings};
 use elysiactl::weaviate::{Client, CollectionSource, Connection, ReadPlan, Role};
+use support::api::{backup, restore};
 use support::{backup_request, folder_and_session, restore_request, sandbox_with, session};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

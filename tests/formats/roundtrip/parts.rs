@@ -1,10 +1,10 @@
 //! Parts of a collection, collections that exist already, and what cannot be restored.
 
-use elysiactl::commands::{backup, restore};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::sample_id;
 use elysiactl::sandbox::{Fault, Rule, When};
 use serde_json::json;
+use support::api::{backup, restore};
 use support::{backup_request, folder_and_session, restore_request, sandbox_with};
 
 use crate::roundtrip::kinds::{plain, sandbox_of};

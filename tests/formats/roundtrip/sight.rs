@@ -1,15 +1,14 @@
 //! Keys that may not see every tenant: the server's lists omit the others silently, and no job may take such a list for
 //! complete.
 
-use elysiactl::commands::{
-    self, ClearMethod, DiffRequest, End, Session, backup, diff, restore, verify_live,
-};
+use elysiactl::commands::{self, ClearMethod, DiffRequest, End, Session, diff, verify_live};
 use elysiactl::error::{Error, Kind};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, UsageLimits, When, sample_definition,
 };
 use serde_json::json;
+use support::api::{self, backup, restore};
 use support::{backup_request, clear_request, folder_and_session, rest, restore_request};
 
 const NAME: &str = "Kind";
@@ -46,8 +45,7 @@ async fn clear(
     let mut request = clear_request(&rest(sandbox), NAME);
     request.method = method;
     request.tenants = tenants.iter().map(|&name| name.into()).collect();
-    let plan = commands::plan_clear(session, &request).await?;
-    let outcome = commands::clear(session, &request, plan).await?;
+    let outcome = api::clear(session, &request, true).await?;
     Ok(outcome.tally.accepted)
 }
 

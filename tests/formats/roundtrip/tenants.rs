@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use elysiactl::commands::{Inactive, Session, backup, cancel_job, list_jobs, restore};
+use elysiactl::commands::{Inactive, Session, list_jobs};
 use elysiactl::error::Kind;
 use elysiactl::job::{Bounds, Lane};
 use elysiactl::model::{CollectionName, Tenant};
@@ -10,7 +10,10 @@ use elysiactl::pipe::{Budget, Source as _};
 use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Settings, When};
 use elysiactl::weaviate::{Client, CollectionSource, ReadPlan, Role};
 use serde_json::{Value, json};
-use support::{backup_request, folder_and_session, post, restore_request, session, unavailable};
+use support::api::{backup, cancel_job, restore};
+use support::{
+    BackupRequest, backup_request, folder_and_session, post, restore_request, session, unavailable,
+};
 use uuid::Uuid;
 
 /// `count` tenants `t000`, `t001`, … with three objects each. Every third tenant is inactive, and so are all from the
@@ -144,7 +147,7 @@ async fn broken_backup(
     sandbox: &Sandbox,
     session: &mut Session,
     out: &std::path::Path,
-) -> elysiactl::commands::BackupRequest {
+) -> BackupRequest {
     let mut request = backup_request(&support::rest(sandbox), "Kind", out);
     request.inactive = Inactive::Activate;
     // From the third activation on, the tenants cannot be deactivated.
@@ -196,7 +199,7 @@ async fn tenants_that_a_failed_backup_left_active_are_deactivated_when_it_is_can
     let mut session = session(&folder.path().join("state"));
     let request = broken_backup(&sandbox, &mut session, &folder.path().join("out")).await;
     let job = list_jobs(&session.state).unwrap().remove(0).id;
-    cancel_job(&session, &job, &request.connection, false)
+    cancel_job(&session, &job, &request.connection)
         .await
         .unwrap();
     assert_eq!(sandbox.store().tenants("Kind"), before);

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::commands::{backup, list_jobs, restore, vectorize_questions};
+use elysiactl::commands::list_jobs;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
+use support::api::{backup, restore, restore_declining_costs};
 use support::{backup_request, folder_and_session, post, restore_request, sandbox_with};
 use uuid::Uuid;
 
@@ -198,16 +199,12 @@ async fn objects_without_vectors_need_consent_if_a_module_would_compute_them() {
     });
     let archive = document(folder.path(), schema, objects.collect());
     let mut request = restore_request(&sandbox.connection(), &archive, Some("Copy"));
-    let asked = std::slice::from_ref(&request);
-    let questions = vectorize_questions(&session, asked).await.unwrap();
-    let [(_, question)] = &questions[..] else {
-        panic!("{questions:?}");
-    };
+    let (outcome, costs) = restore_declining_costs(&session, &request).await;
     assert_eq!(
-        question,
-        "`text2vec-costly` would compute the vectors of 10 objects"
+        costs,
+        ["`text2vec-costly` would compute the vectors of 10 objects"]
     );
-    let error = restore(&session, &request).await.unwrap_err();
+    let error = outcome.unwrap_err();
     assert_eq!(error.kind(), Kind::Declined, "{error}");
     assert_eq!(sandbox.store().collections(), ["Costly"]);
     request.revectorize = true;

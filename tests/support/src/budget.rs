@@ -1,11 +1,11 @@
-//! Keeps `cargo test` quick by limiting the processes and jobs that one test may start.
+//! Keeps `cargo test` quick by limiting the processes that one test may start.
 //!
 //! The budget is a count, because a limit in seconds would fail on a busy machine. It covers what the test's own thread
-//! starts through [`crate::program`] and [`crate::api`]. A run that includes ignored tests or other samples has no limit.
+//! starts through [`crate::program`]. A run that includes ignored tests or other samples has no limit.
 
 use std::cell::Cell;
 
-/// The number of processes and jobs that a quick test may start.
+/// The number of processes that a quick test may start.
 pub const LIMIT: usize = 12;
 
 thread_local! {
@@ -24,12 +24,12 @@ pub fn is_enforced() -> bool {
     !has_ignored && !crate::sample::is_whole() && std::env::var_os("ELYSIACTL_TEST_SEED").is_none()
 }
 
-/// Counts one process or job, and fails the test if that exceeds its limit.
+/// Counts one process, and fails the test if that exceeds its limit.
 pub(crate) fn spend() {
     STARTED.set(STARTED.get() + 1);
     assert!(
         STARTED.get() <= ALLOWED.get() || !is_enforced(),
-        "a quick test may start {} processes and jobs; start fewer, or mark the test with #[ignore = \"thorough\"]",
+        "a quick test may start {} processes; start fewer, or mark the test with #[ignore = \"thorough\"]",
         ALLOWED.get()
     );
 }

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use elysiactl::commands::{Outcome, restore, verify};
+use elysiactl::commands::{Outcome, verify};
 use elysiactl::sandbox::Store;
 use uuid::Uuid;
 
+use crate::api::restore;
 use crate::{COLLECTION, Fixture};
 
 /// Requires that every index of every replica has each object of a collection.

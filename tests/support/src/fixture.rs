@@ -4,9 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use elysiactl::commands::{
-    self, BackupRequest, ClearRequest, Outcome, RestoreRequest, Session, backup, restore,
-};
+use elysiactl::commands::{Outcome, Session};
 use elysiactl::error::Result;
 use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{
@@ -15,7 +13,8 @@ use elysiactl::sandbox::{
 use elysiactl::weaviate::{Connection, Transport};
 use serde_json::json;
 
-use crate::Recorder;
+use crate::api::{backup, clear, restore};
+use crate::{BackupRequest, ClearRequest, Recorder, RestoreRequest};
 
 /// The collection of every fixture.
 pub const COLLECTION: &str = "Article";
@@ -146,11 +145,9 @@ impl Fixture {
         restore(&self.session(name), &self.restore_request(archive, name)).await
     }
 
-    /// Clears a collection without a question.
+    /// Clears a collection, and agrees to the question.
     pub async fn clear(&self, request: &ClearRequest) -> Result<Outcome> {
-        let session = self.session("clear");
-        let plan = commands::plan_clear(&session, request).await?;
-        commands::clear(&session, request, plan).await
+        clear(&self.session("clear"), request, true).await
     }
 
     /// Adds a fault for the requests of this method and path; returns its number for [`Fixture::struck`].

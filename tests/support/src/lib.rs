@@ -4,7 +4,7 @@
 //!   jobs. Start here.
 //! - [`program`]: runs the real program against a sandbox, and signals or kills it at a chosen request.
 //! - [`api`]: runs a request in this process, by the path that the program takes.
-//! - [`budget`]: limits the processes and jobs of a quick test.
+//! - [`budget`]: limits the processes of a quick test.
 //! - [`sample`]: chooses the cases of a long sweep.
 //! - [`object_store`]: an S3 API with faults.
 //! - [`matrix`]: one table for the sandbox and for real servers: every kind of collection in every layout.
@@ -28,7 +28,10 @@ mod session;
 pub use checks::{assert_findable, report_skipped};
 pub use fixture::{Builder, COLLECTION, Fixture};
 pub use recorder::Recorder;
-pub use requests::{backup_request, clear_request, copy_request, restore_request};
+pub use requests::{
+    BackupRequest, ClearRequest, CopyRequest, RestoreRequest, backup_request, clear_request,
+    copy_request, restore_request,
+};
 pub use server::{post, real_server, rest, sandbox_with, send, status, unavailable};
 pub use session::{
     fast_retries, folder_and_session, memory_folder, session, session_for_real_server,

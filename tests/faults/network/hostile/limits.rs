@@ -4,9 +4,9 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::commands::backup;
 use elysiactl::error::Kind;
 use support::Fixture;
+use support::api::backup;
 
 use super::{Liar, endless, honest, reply};
 use crate::network::calls::shown;

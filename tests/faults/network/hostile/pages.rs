@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use elysiactl::commands::backup;
 use elysiactl::error::Kind;
 use support::Fixture;
+use support::api::backup;
 
 use super::{Liar, honest, honest_to_the_end, reply};
 use crate::network::calls::shown;

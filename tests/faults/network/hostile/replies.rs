@@ -3,10 +3,10 @@
 use std::io::Write;
 use std::time::Duration;
 
-use elysiactl::commands::{backup, restore};
 use elysiactl::error::Kind;
 use serde_json::json;
 use support::Fixture;
+use support::api::{backup, restore};
 
 use super::{Liar, endless, honest, honest_to_the_end, reply};
 use crate::network::calls::shown;

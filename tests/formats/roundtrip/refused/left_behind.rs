@@ -1,9 +1,10 @@
 //! What a refused restore leaves on the server.
 
-use elysiactl::commands::{list_jobs, restore};
+use elysiactl::commands::list_jobs;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Rule, Settings, When};
 use serde_json::json;
+use support::api::restore;
 use support::{rest, restore_request};
 
 use super::{Scene, object, plain, with_tenants};

@@ -6,10 +6,11 @@ mod vectorizers;
 
 use std::path::PathBuf;
 
-use elysiactl::commands::{Outcome, Session, list_jobs, restore};
+use elysiactl::commands::{Outcome, Session, list_jobs};
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
+use support::api::restore;
 use support::{folder_and_session, restore_request};
 
 /// A server, and a document that is restored as `TryArt`.

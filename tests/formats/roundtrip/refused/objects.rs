@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::commands::{list_jobs, restore};
+use elysiactl::commands::list_jobs;
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
+use support::api::restore;
 use support::{rest, restore_request};
 
 use super::{Scene, object, plain, with_tenants};

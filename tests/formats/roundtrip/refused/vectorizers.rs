@@ -1,9 +1,10 @@
 //! Vectorizer modules that the server has, lacks, or would use without being asked.
 
-use elysiactl::commands::{Reshape, restore};
+use elysiactl::commands::Reshape;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};
+use support::api::{self, restore};
 use support::restore_request;
 
 use super::{Scene, object, plain};
@@ -68,9 +69,10 @@ async fn a_merge_into_a_collection_with_a_vectorizer_needs_consent_to_the_differ
     assert!(error.message().contains("/vectorizer"), "{error}");
     request.force_schema = true;
     request.revectorize = false;
-    let error = restore(&scene.session, &request).await.unwrap_err();
+    let (outcome, costs) = api::restore_declining_costs(&scene.session, &request).await;
+    let error = outcome.unwrap_err();
     assert_eq!(error.kind(), Kind::Declined, "{error}");
-    assert!(error.message().contains("`text2vec-openai`"), "{error}");
+    assert!(costs[0].contains("`text2vec-openai`"), "{costs:?}");
     assert_eq!(scene.sandbox.store().count("TryArt"), 0);
     request.revectorize = true;
     assert_eq!(

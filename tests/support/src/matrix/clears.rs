@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
-use elysiactl::commands::{ClearMethod, Session, clear, plan_clear};
+use elysiactl::commands::{ClearMethod, Session};
 use elysiactl::weaviate::Connection;
 
 use super::kinds::{self, Kind};
 use super::server::Server;
+
+use crate::api::{clear, plan_clear};
 
 const METHODS: [ClearMethod; 2] = [ClearMethod::Recreate, ClearMethod::ById];
 
@@ -64,11 +66,11 @@ async fn cleared(
     }
     // Objects of an inactive tenant cannot be deleted by id.
     let has_inactive = kind.tenants.iter().any(|(_, state)| *state != "HOT");
-    let plan = match plan_clear(session, &request).await {
+    match plan_clear(session, &request).await {
         Err(_) if has_inactive && method == ClearMethod::ById => return Ok("refused"),
         plan => plan.map_err(|error| format!("plan: {error}"))?,
     };
-    let outcome = clear(session, &request, plan)
+    let outcome = clear(session, &request, true)
         .await
         .map_err(|error| error.to_string())?;
     if outcome.exit_code != 0 {

@@ -10,15 +10,15 @@ mod server;
 use std::path::{Path, PathBuf};
 
 use elysiactl::archive::Format;
-use elysiactl::commands::{
-    BackupRequest, CopyRequest, DiffRequest, End, Inactive, Outcome, Session, backup, copy_group,
-    diff, restore_group, verify,
-};
+use elysiactl::commands::{DiffRequest, End, Inactive, Outcome, Session, diff, verify};
 use elysiactl::error::{Error, Kind as ErrorKind};
 use elysiactl::format::Codec;
 use elysiactl::weaviate::{Connection, Transport};
 use kinds::Kind;
 use server::{Seen, Server};
+
+use crate::api::{backup, copy_group, restore_group};
+use crate::{BackupRequest, CopyRequest};
 
 /// How a collection gets to its target: a column of the table.
 #[derive(Clone, Copy, Debug)]
