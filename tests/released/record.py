@@ -1,4 +1,4 @@
-"""Records what a released program accepts, prints and writes. See README.md."""
+"""Records what a released program writes. See README.md."""
 
 import argparse
 import contextlib
@@ -416,99 +416,12 @@ ARCHIVES = {
     "folder-parquet": "--format parquet",
 }
 
-MEASURED = [
-    "col backup Article -o nights --differential",
-    "col backup Article -o nights --differential",
-    "backups drill --from nights --same-cluster",
-    "col copy Article Standby --sync",
-]
-
-PRINTING = [
-    "col backup Article -o out --dry-run",
-    "col backup Note -o out --activate-tenants",
-    "col restore archive.json --name Copy",
-    "col copy Article Other",
-    "col verify archive.json",
-    "col verify archive.json --live",
-    "col diff Article Author",
-    "col clear Copy --force",
-    "col backup Nothing",
-    "col ls",
-    "col show Article",
-    "jobs ls",
-    "backups ls --from out",
-    "backups check --from out",
-    "backups prune --from out --dry-run",
-    "health",
-    "config show",
-    *MEASURED,
-]
-
-# From f60ddd8b on. The profile comes last, because other commands would use it.
-LATER_PRINTING = [
-    "col check Article",
-    "col check Article --repair --force",
-    "col restore archive.json --name Other --replace --dry-run",
-    "col restore archive.json --name Next --switch-alias Live --force",
-    "col backup Article Author -o runs --verify",
-    "col backup Article Author -o runs --verify",
-    "backups ls --from runs --runs",
-    "backups show latest:Article --from runs",
-    "col restore --from runs --run latest --name-suffix Again",
-    "backups prune --from runs --keep-last 1 --force",
-    "config init --output vault",
-    "status",
-    "col backup",
-    "status",
-]
-
 # What the tests replace with their own time, so that a job is not too old to be continued. Two notes stay, because they are
 # compared with the recorded times of objects.
 MOMENTS = {
     r'"\d{4}-\d\d-\d\dT[\d:.]+Z"': '"{now}"',
     r'(?<!running at": )(?<!undoing at": )"\d{10}(000|999)"': r'"{seconds}\1"',
     r'"among":"[^"]*"': '"among":"another boot"',
-}
-
-# Commands that change nothing, to try the variables of their flags.
-HARMLESS = {
-    "elysiactl": "config show",
-    "col backup": "col backup Article --dry-run",
-    "col restore": "col restore archive.json --name Copy --dry-run",
-    "col clear": "col clear Article --dry-run",
-    "col copy": "col copy Article Copy --dry-run",
-    "col verify": "col verify archive.json",
-    "col diff": "col diff Article Author",
-    "backups ls": "backups ls",
-    "backups check": "backups check",
-    "backups prune": "backups prune --dry-run",
-    "backups drill": "backups drill --dry-run",
-    "backups rm": "backups rm 00000000 --dry-run",
-    "col check": "col check Article",
-    "status": "status",
-    "jobs ls": "jobs ls",
-    "jobs cancel": "jobs cancel 00000000",
-    "jobs prune": "jobs prune --dry-run",
-}
-
-# A valid value for each kind of flag, by the flag or by the name that the help gives its value.
-VALUES = {
-    "--env-file": "/dev/null",
-    "--partition": "0/2",
-    "--min-recall": "0.5",
-    "--max-deletes": "2",
-    "N": "2",
-    "D": "2",
-    "PORT": "0",
-    "TIME": "5m",
-    "SIZE": "512MB",
-    "RATE": "20/s",
-    "URL": "http://127.0.0.1:1",
-    "SERVER": "http://127.0.0.1:1",
-    "ADDRESS": "127.0.0.1:0",
-    "ID": str(uuid.UUID(int=1)),
-    "OLD=NEW": "A=B",
-    "NAME=@FILE": "A=@b",
 }
 
 
@@ -992,40 +905,6 @@ def record_shrinkage(options, target):
         customers.save(target / "points/emptied")
 
 
-def earlier_lines(target, name):
-    """The lines of a list in the other releases."""
-    lists = (it for it in target.parent.glob(f"*/{name}") if it.parent != target)
-    return {line for it in lists for line in it.read_text().splitlines()}
-
-
-def sections(text):
-    """Each line of a list with the indented lines below it."""
-    return [(head, items.splitlines(True)) for head, items in re.findall(r"^(\S.*\n)((?: .*\n)*)", text, re.MULTILINE)]
-
-
-def write_new_items(target, name, text):
-    """Writes a list without the indented lines that another release has below the same line."""
-    earlier = "".join(it.read_text() for it in target.parent.glob(f"*/{name}") if it.parent != target)
-    known = {(head, item) for head, items in sections(earlier) for item in items}
-    new = (head + "".join(it for it in items if (head, it) not in known) for head, items in sections(text))
-    (target / name).write_text("".join(new))
-
-
-def record_metrics(options, target):
-    """The metrics that no earlier release had."""
-    text = ""
-    with World(options) as world:
-        for words in MEASURED:
-            world.output(f"{words} --metrics-file metrics.prom")
-            text += (world.root / "metrics.prom").read_text()
-    lines = set(re.findall(r"^# TYPE (.*)", text, re.MULTILINE))
-    for name, labels in re.findall(r"^(\w+)\{(.*)}", text, re.MULTILINE):
-        lines |= {f"{name} label {label}" for label in re.findall(r"(\w+)=", labels)}
-    lines -= earlier_lines(target, "metrics.txt")
-    if lines:
-        (target / "metrics.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
-
-
 def record_archives(options, target):
     with World(options) as world:
         label = world.label()
@@ -1042,104 +921,6 @@ def record_archives(options, target):
         world.save(world.root / "out", target / "archives")
 
 
-def members(value, path):
-    """The path and the type of every member."""
-    kinds = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
-    yield f"{path} {kinds.get(type(value), 'null')}"
-    for item in value if isinstance(value, list) else []:
-        yield from members(item, path + "[]")
-    for name, member in value.items() if isinstance(value, dict) and not path.endswith(".definition") else []:
-        yield from members(member, f"{path}.{name}")
-
-
-def record_output(options, target):
-    text, known = "", set()
-    with World(options) as world:
-        world.backup("col backup Article -o .", "archive.json")
-        for words in PRINTING + LATER_PRINTING:
-            ended, code = world.run(words + " --json")
-            lines = [json.loads(line) for line in ended.stdout.splitlines()]
-            # Later releases gave each kind of `row` a type of its own.
-            found = {it for line in lines if line["type"] != "row" for it in members(line, line["type"])}
-            if code != 2:
-                new = sorted(it for it in found if it not in known or it.startswith("plan."))
-                text += f"{code} {words}\n" + "".join(f"  {it}\n" for it in new)
-                known |= found
-    write_new_items(target, "output.txt", text)
-
-
-def flags(world, command):
-    """The lines of `commands.txt` for a command and those below it."""
-    text = world.output(f"{command} --help").decode()
-    yield command or "elysiactl"
-    if listed := re.search(r"\[possible values: ([^]]+)]", text.split("\nOptions:")[0]):
-        yield "  ARGUMENT " + listed[1].replace(",", "")
-    for block in re.split(r"\n(?= {2}-\w, --| {6}--)", text)[1:]:
-        short, long, name = re.match(r" +(?:(-\w), )?(--[\w-]+)(?:\[?[ =]\[?<([^>]+)>)?", block).groups()
-        listed = re.search(r"\[possible values: ([^]]+)]", block)
-        values = listed[1].split(", ") if listed else re.findall(r"^ +- ([\w-]+)(?::|$)", block, re.MULTILINE)
-        values = values or ([VALUES.get(long, VALUES.get(name, "A"))] if name else [])
-        if long not in ("--help", "--version"):
-            yield "  " + " ".join([f"{long},{short}" if short else long, *values])
-    below = re.search(r"^Commands:\n(.*?)\n\n", text, re.MULTILINE | re.DOTALL)
-    for name in re.findall(r"^  (\w+)", below[1], re.MULTILINE) if below else []:
-        if name != "help":
-            yield from flags(world, f"{command} {name}".strip())
-
-
-def record_commands(options, target):
-    with World(options) as world:
-        lines = list(flags(world, ""))
-    everywhere = lines[1 : next(n for n, line in enumerate(lines) if n and line[0] != " ")]
-    own = [line for line in lines[len(everywhere) + 1 :] if line not in everywhere]
-    write_new_items(target, "commands.txt", "\n".join([lines[0], *everywhere, *own]) + "\n")
-
-
-def record_variables(options, target):
-    """Gives each variable the value `%`, and records what shows that the program has read it."""
-    lines, tried = {}, set()
-    with World(options) as world:
-        world.backup("col backup Article -o .", "archive.json")
-        for line in (target / "commands.txt").read_text().splitlines():
-            if not line.startswith(" "):
-                words = HARMLESS.get(line)
-            elif words:
-                name = "ELYSIACTL_" + re.split("[ ,]", line[4:])[0].upper().replace("-", "_")
-                tried.add(name)
-                if name not in lines:
-                    ended, _ = world.run(words, **{name: "%"})
-                    remove(world.root / "%")
-                    shown = [it for it in (name, "%") if it.encode() in ended.stdout + ended.stderr]
-                    if shown:
-                        lines[name] = f"{name}=% | {words} | {shown[0]}\n"
-    print("no visible effect:", *sorted(tried - set(lines)))
-    known = earlier_lines(target, "variables.txt")
-    (target / "variables.txt").write_text("".join(it for it in lines.values() if it.strip() not in known))
-
-
-def described(schema, path, is_required):
-    """The lines of `schema.txt` for a part of the JSON Schema."""
-    kinds = schema.get("type", [])
-    yield " ".join([path, "|".join(kinds if isinstance(kinds, list) else [kinds]) or "any"])
-    if is_required:
-        yield f"{path} required"
-    for value in schema.get("enum", []):
-        yield f"{path} = {value}"
-    if "items" in schema:
-        yield from described(schema["items"], path + "[]", False)
-    for name, member in schema.get("properties", {}).items():
-        yield from described(member, f"{path}.{name}", name in schema.get("required", []))
-
-
-def record_schema(options, target):
-    words = ["git", "show", f"{options.commit}:docs/json.schema.json"]
-    kinds = json.loads(subprocess.check_output(words, cwd=target))["$defs"]
-    lines = (line for kind, schema in kinds.items() for line in described(schema, kind, False))
-    common = re.compile(r"\w+\.(schema|type|time|job) ")
-    known = earlier_lines(target, "schema.txt")
-    (target / "schema.txt").write_text("".join(f"{line}\n" for line in lines if not common.match(line) and line not in known))
-
-
 def main():
     parts = {
         "archives": record_archives,
@@ -1151,11 +932,6 @@ def main():
         "recovery": record_recovery,
         "points": record_points,
         "shrinkage": record_shrinkage,
-        "metrics": record_metrics,
-        "output": record_output,
-        "commands": record_commands,
-        "variables": record_variables,
-        "schema": record_schema,
     }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit")

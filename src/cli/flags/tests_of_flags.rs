@@ -153,7 +153,7 @@ fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpo
         "keep-tag",
         "index-key",
     ];
-    let released = include_str!("../../../tests/released/91d56b5f/commands.txt");
+    let released = include_str!("../../../tests/project/released/interface/commands.txt");
     for (path, leaf) in leaves() {
         let Some((_, rest)) = released.split_once(&format!("\n{path}\n")) else {
             continue;
@@ -173,6 +173,18 @@ fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpo
                 "add `{path} --{flag}` to IGNORED_VARIABLES_BY_COMMAND or to SHARED"
             );
         }
+    }
+}
+
+/// These commands got the flag after another command had been released with it.
+#[test]
+fn a_command_that_was_released_without_a_shared_variable_still_ignores_it() {
+    for (path, flag) in [
+        ("col restore", "all"),
+        ("col restore", "switch-alias"),
+        ("col copy", "coerce-dates"),
+    ] {
+        assert!(ignores_variable(path, flag), "{path} --{flag}");
     }
 }
 

@@ -3,14 +3,14 @@
 use elysiactl::catalog;
 use elysiactl::storage::Local;
 
-use crate::released::{RELEASES, copy_folder, entries, id, released, server};
+use crate::released::{copy_folder, entries, id, released, server};
 
 #[test]
 fn archives_of_every_release_are_verified_and_restored() {
     support::budget::raise_to(50);
     let mut count = 0;
     // The later releases wrote the formats of `91d56b5f`.
-    for release in &RELEASES[..3] {
+    for release in ["791078a", "74c35ea", "91d56b5f"] {
         let world = server(&released("server.json"));
         let folder = world.path().join(release);
         copy_folder(&released(release).join("archives"), &folder, &|_, _| {});

@@ -1,8 +1,10 @@
-//! The commands, flags, variables, keys, exit codes, JSON members and metrics of each release still exist.
+//! The released commands, flags, variables, keys, exit codes, JSON members and metrics still exist.
 //!
-//! The program may have more of each. The checks run the program, so they do not depend on its types.
+//! The folder `interface` lists them; `tests/released/README.md` describes its files. The program may have more of each.
+//! The checks run the program, so they do not depend on its types.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use elysiactl::cli::exit::ExitCode;
 use elysiactl::error::Kind;
@@ -10,11 +12,12 @@ use elysiactl::sandbox::{Rule, When};
 use serde_json::Value;
 use support::program::{World, schema, start};
 
-use crate::released::{RELEASES, read, released, server};
+use crate::released::{read, released, server};
 
 /// The lines of a list, without comments.
 fn list(name: &str) -> Vec<String> {
-    let text = read(&released(name));
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/project/released/interface");
+    let text = read(&folder.join(name));
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let lines: Vec<String> = lines.map(str::to_owned).collect();
     assert!(!lines.is_empty(), "{name} is empty");
@@ -71,14 +74,8 @@ pub fn spellings(line: &str) -> Vec<String> {
 #[test]
 #[ignore = "thorough"]
 fn released_commands_accept_their_flags_and_values() {
-    for release in &RELEASES[1..] {
-        accepts_flags_of(release);
-    }
-}
-
-fn accepts_flags_of(release: &str) {
     let world = World::with_objects(0);
-    let commands = sections(&format!("{release}/commands.txt"));
+    let commands = sections("commands.txt");
     let everywhere = &commands[0];
     for command in &commands {
         let words = command.head.trim_start_matches("elysiactl");
@@ -111,7 +108,7 @@ fn released_aliases_name_the_same_commands() {
     support::budget::raise_to(30);
     let world = World::with_objects(0);
     let help = |words: &str| world.run(&format!("{words} --help")).succeeds().stdout;
-    for line in list("74c35ea/aliases.txt") {
+    for line in list("aliases.txt") {
         let (alias, command) = line.split_once(" = ").unwrap();
         assert_eq!(help(alias), help(command), "{line}");
     }
@@ -121,14 +118,7 @@ fn released_aliases_name_the_same_commands() {
 #[ignore = "thorough"]
 fn released_variables_are_read() {
     let world = world();
-    let lists = [
-        "74c35ea/variables.txt",
-        "74c35ea/other-variables.txt",
-        "91d56b5f/variables.txt",
-        "f60ddd8b/variables.txt",
-        "5044785b/variables.txt",
-    ];
-    for line in lists.into_iter().flat_map(list) {
+    for line in list("variables.txt") {
         let [variables, words, expected] = line.split(" | ").collect::<Vec<_>>()[..] else {
             panic!("{line}");
         };
@@ -152,7 +142,7 @@ fn hooks_get_the_released_variables() {
     start(command).wait().succeeds();
     let text = read(&world.path().join("variables"));
     let names = text.split([' ', '=', '\n']).map(str::to_owned).collect();
-    assert_none_is_missing(&list("74c35ea/hook-variables.txt"), &names);
+    assert_none_is_missing(&list("hook-variables.txt"), &names);
 }
 
 #[test]
@@ -204,7 +194,7 @@ fn released_exit_codes_keep_their_numbers() {
         };
         format!("{} {name}{resumable}", code.0)
     });
-    assert_none_is_missing(&list("74c35ea/exit-codes.txt"), &today.collect());
+    assert_none_is_missing(&list("exit-codes.txt"), &today.collect());
 }
 
 #[test]
@@ -239,10 +229,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
             today.extend(labels.map(|(label, _)| format!("{name} label {label}")));
         }
     }
-    // The later releases added none.
-    for release in &RELEASES[1..3] {
-        assert_none_is_missing(&list(&format!("{release}/metrics.txt")), &today);
-    }
+    assert_none_is_missing(&list("metrics.txt"), &today);
 }
 
 /// Adds the lines of `schema.txt` for a part of the JSON Schema.
@@ -275,10 +262,7 @@ fn the_json_schema_has_the_released_lines_members_and_types() {
     for (kind, line) in schema::schema()["$defs"].as_object().unwrap() {
         describe(line, kind, &mut today);
     }
-    // `5044785b` added none.
-    for release in RELEASES[1..].iter().filter(|it| **it != "5044785b") {
-        assert_none_is_missing(&list(&format!("{release}/schema.txt")), &today);
-    }
+    assert_none_is_missing(&list("schema.txt"), &today);
 }
 
 /// Adds the lines of `output.txt` for a value. Whether a member is null may depend on the moment, so null matches every
@@ -309,30 +293,15 @@ fn members(value: &Value, path: &str, lines: &mut BTreeSet<String>) {
 #[test]
 #[ignore = "thorough"]
 fn commands_print_the_json_members_and_exit_codes_of_every_release() {
-    // The later releases added none to the output of these commands.
-    let outputs = RELEASES[..7]
-        .iter()
-        .map(|release| (release, sections(&format!("{release}/output.txt"))));
-    let outputs = Vec::from_iter(outputs);
-    let heads = |commands: &[Section]| Vec::from_iter(commands.iter().map(|it| it.head.clone()));
-    // Releases that have recorded the same commands are compared with one run of them.
-    for alike in outputs.chunk_by(|one, next| heads(&one.1) == heads(&next.1)) {
-        let world = world();
-        for (at, head) in heads(&alike[0].1).iter().enumerate() {
-            let (code, words) = head.split_once(' ').unwrap();
-            let ended = world.run(&format!("{words} --json"));
-            let mut today = BTreeSet::new();
-            for line in ended.exits_with_code(code.parse().unwrap()).json() {
-                members(&line, line["type"].as_str().unwrap(), &mut today);
-            }
-            for (release, commands) in alike {
-                let items = commands[at].items.iter();
-                let missing: Vec<_> = items.filter(|it| !today.contains(*it)).collect();
-                assert!(
-                    missing.is_empty(),
-                    "`{words}` of {release} had {missing:#?}"
-                );
-            }
+    let world = world();
+    for command in sections("output.txt") {
+        let (code, words) = command.head.split_once(' ').unwrap();
+        let ended = world.run(&format!("{words} --json"));
+        let mut today = BTreeSet::new();
+        for line in ended.exits_with_code(code.parse().unwrap()).json() {
+            members(&line, line["type"].as_str().unwrap(), &mut today);
         }
+        let missing = Vec::from_iter(command.items.iter().filter(|it| !today.contains(*it)));
+        assert!(missing.is_empty(), "`{words}` had {missing:#?}");
     }
 }

@@ -42,12 +42,6 @@ use serde_json::{Value, json};
 use support::program::World;
 use uuid::Uuid;
 
-/// The released commits that have lists, oldest first. Those from `fc21ec75` to `17170989` added nothing to them.
-const RELEASES: [&str; 9] = [
-    "791078a", "74c35ea", "91d56b5f", "f60ddd8b", "089ecc31", "9f697fac", "1d5e8d88", "5044785b",
-    "23556f45",
-];
-
 /// A path below this folder.
 fn released(path: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
