@@ -20,7 +20,6 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::JobId;
 use crate::sync::Mutex;
-use LegacyFieldFormula::{Minus, Same};
 
 /// The version of the line format.
 const LINE_FORMAT_VERSION: u32 = 1;
@@ -28,105 +27,6 @@ const LINE_FORMAT_VERSION: u32 = 1;
 const MIN_STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of warnings in the summary.
 const MAX_WARNINGS_IN_SUMMARY: usize = 100;
-
-/// Members that an earlier release printed under another name. They are printed beside the current ones.
-const LEGACY_MEMBERS: [LegacyJsonFields; 6] = [
-    LegacyJsonFields {
-        kind: "status",
-        list: None,
-        names: &[
-            ("stage", Same("doing")),
-            ("accepted", Minus("objects_done", "objects_rejected")),
-            ("rejected", Same("objects_rejected")),
-            ("total", Same("objects_total")),
-        ],
-    },
-    LegacyJsonFields {
-        kind: "summary",
-        list: None,
-        names: &[("rejects", Same("objects_rejected"))],
-    },
-    LegacyJsonFields {
-        kind: "summary",
-        list: Some("jobs"),
-        names: &[
-            ("accepted", Minus("objects_done", "objects_rejected")),
-            ("rejected", Same("objects_rejected")),
-            ("total", Same("objects_total")),
-        ],
-    },
-    LegacyJsonFields {
-        kind: "comparison",
-        list: None,
-        names: &[
-            ("one", Same("a")),
-            ("two", Same("b")),
-            ("shown", Same("differences_shown")),
-            ("settings", Same("different_settings")),
-            ("aliases", Same("different_aliases")),
-            ("tenants", Same("different_tenants")),
-            ("missing", Same("objects_only_in_a")),
-            ("extra", Same("objects_only_in_b")),
-            ("different", Same("different_objects")),
-            ("repeated", Same("repeated_objects")),
-            ("unreadable", Same("unreadable_objects")),
-            ("left_out", Same("not_compared")),
-        ],
-    },
-    LegacyJsonFields {
-        kind: "difference",
-        list: None,
-        names: &[("one", Same("a")), ("two", Same("b"))],
-    },
-    LegacyJsonFields {
-        kind: "difference",
-        list: Some("parts"),
-        names: &[
-            ("one", Same("a")),
-            ("two", Same("b")),
-            ("one_bits", Same("a_bits")),
-            ("two_bits", Same("b_bits")),
-        ],
-    },
-];
-
-/// The member names that an earlier release used in one type of JSON line.
-struct LegacyJsonFields {
-    kind: &'static str,
-    /// The list whose items have the names; `None` for the line itself.
-    list: Option<&'static str>,
-    names: &'static [(&'static str, LegacyFieldFormula)],
-}
-
-/// How the value of a member from an earlier release is computed from the current members.
-enum LegacyFieldFormula {
-    Same(&'static str),
-    Minus(&'static str, &'static str),
-}
-
-impl LegacyJsonFields {
-    fn add_to(&self, body: &mut Value) {
-        let objects = match self.list {
-            None => std::slice::from_mut(body),
-            Some(list) => match body.get_mut(list) {
-                Some(Value::Array(items)) => items.as_mut_slice(),
-                _ => return,
-            },
-        };
-        for object in objects.iter_mut().filter_map(Value::as_object_mut) {
-            for (name, value) in self.names {
-                let number = |name: &str| object.get(name)?.as_u64();
-                let value = match *value {
-                    Same(current) => object.get(current).cloned(),
-                    Minus(all, part) => number(all)
-                        .zip(number(part))
-                        .map(|(all, part)| all.saturating_sub(part).into()),
-                };
-                object.extend(value.map(|value| ((*name).to_owned(), value)));
-            }
-        }
-    }
-}
 
 /// A listener that writes JSON lines.
 pub struct JsonLines {
@@ -254,9 +154,7 @@ fn format_json_line(
     body: impl Serialize,
 ) -> Result<String> {
     let failed = |cause| Error::new(Kind::Failed, "cannot write JSON output").with_cause(cause);
-    let mut body = serde_json::to_value(body).map_err(failed)?;
-    let released = LEGACY_MEMBERS.iter().filter(|names| names.kind == kind);
-    released.for_each(|names| names.add_to(&mut body));
+    let body = serde_json::to_value(body).map_err(failed)?;
     let line = LineEnvelope {
         schema: LINE_FORMAT_VERSION,
         kind,
@@ -432,20 +330,7 @@ mod tests {
                    "kind": "backup", "subject": "Article", "doing": null, "resumed": true, "stopping": false,
                    "objects_done": 60_000, "objects_rejected": 0, "objects_total": 120_000, "bytes": 600_000_000,
                    "batches": 600, "percent": 50, "objects_per_second": 1870.0, "seconds_left_estimate": 33,
-                   "retries": 0, "last_error": null, "workers": null, "batch_size": null, "memory_bytes": null,
-                   "stage": null, "accepted": 60_000, "rejected": 0, "total": 120_000})
-        );
-    }
-
-    #[test]
-    fn the_released_member_accepted_does_not_count_rejected_objects() {
-        let body = json!({"jobs": [{"objects_done": 10, "objects_rejected": 3}]});
-        let text =
-            format_json_line(&ManualClock::default().clock(), "summary", None, body).unwrap();
-        let summary: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(
-            summary["jobs"],
-            json!([{"objects_done": 10, "objects_rejected": 3, "accepted": 7, "rejected": 3}])
+                   "retries": 0, "last_error": null, "workers": null, "batch_size": null, "memory_bytes": null})
         );
     }
 
@@ -513,7 +398,7 @@ mod tests {
                    "error": {"exit_code": 5, "message": "cannot reach Weaviate", "kept": null, "hint": "start it",
                              "causes": ["connection refused"]},
                    "archives": [], "rejects_files": [], "report_files": [], "run": null, "collections": [],
-                   "jobs": [], "objects_rejected": 0, "rejects": 0, "warnings": [], "seconds": 0.0})
+                   "jobs": [], "objects_rejected": 0, "warnings": [], "seconds": 0.0})
         );
     }
 

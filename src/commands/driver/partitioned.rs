@@ -333,7 +333,7 @@ pub(crate) fn sum_up_share_progress(
 
         let stage = format!("{done} of {} shares done, {running} running", shares.count);
         let progress = json!({
-            "schema": 1, "stage": stage, "stopping": false,
+            "schema": 1, "doing": stage, "stopping": false,
             "objects_done": tally.accepted + tally.rejected, "objects_rejected": tally.rejected,
             "objects_total": whole.total, "bytes": tally.bytes, "batches": tally.batches,
             "retries": retries,

@@ -191,7 +191,7 @@ fn only_the_step_that_finishes_tells_of_success_and_finish_names_the_missing_sha
         json!([
             status["kind"],
             status["shares_done"],
-            status["accepted"],
+            status["objects_done"],
             status["job"]
         ]),
         json!(["backup", 2, done, job["job"]])

@@ -37,7 +37,7 @@ const PIPED_LINE_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Deserialize)]
 struct ProgressFileFields {
     schema: u64,
-    stage: Option<String>,
+    doing: Option<String>,
     stopping: bool,
     objects_done: u64,
     objects_rejected: u64,
@@ -163,7 +163,7 @@ impl<'a> JobProgressView<'a> {
         let progress: Option<ProgressFileFields> = serde_json::from_slice(&bytes).ok();
         let progress = progress.filter(|progress| progress.schema == 1);
         let is_readable = progress.is_some();
-        let stage = progress.as_ref().and_then(|it| it.stage.clone());
+        let stage = progress.as_ref().and_then(|it| it.doing.clone());
         self.update(state, progress);
         match history.runs.last().filter(|it| it.ending.is_none()) {
             Some(attempt) => self.update_stage_from_attempt(attempt),
