@@ -33,16 +33,6 @@ pub fn usable_header_value(bytes: &[u8], what: &str) -> Result<SecretString> {
 }
 
 fn validate_secret<'a>(bytes: &'a [u8], what: &str) -> Result<&'a str> {
-    const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-    if BYTE_ORDER_MARKS.iter().any(|mark| bytes.starts_with(mark)) {
-        let hint = "save the file as UTF-8 without a byte order mark";
-        return Err(unusable_secret_error(
-            what,
-            "begins with a byte order mark",
-            hint,
-        ));
-    }
-
     let hint = "write the value alone, in one line of ASCII letters";
     let text = std::str::from_utf8(bytes)
         .map_err(|_| unusable_secret_error(what, "is not UTF-8", hint))?;
@@ -104,8 +94,11 @@ mod tests {
             (b"bearer s3cret\n", "begins with `Bearer `"),
             (b"\"s3cret\"", "has quotes"),
             (b"'s3cret'\n", "has quotes"),
-            (b"\xef\xbb\xbfs3cret", "begins with a byte order mark"),
-            (b"\xff\xfes\0", "begins with a byte order mark"),
+            (
+                b"\xef\xbb\xbfs3cret",
+                "has characters that are not allowed in a header",
+            ),
+            (b"\xff\xfes\0", "is not UTF-8"),
             (b"s3cret\nother", "has a second line"),
             (b"s3cret\n\n", "has spaces at its beginning or end"),
             (b" s3cret", "has spaces at its beginning or end"),
