@@ -295,6 +295,8 @@ pub(crate) fn text_lines(path: &Path) -> io::Result<io::Lines<impl io::BufRead +
 
 /// Decodes the bytes of a text file as [`read_small_text`] does; `None` unless they are UTF-8, or UTF-16 with a byte
 /// order mark.
+///
+/// `encoding_rs_io` would replace damaged UTF-16 silently, so that a damaged passphrase file gave another passphrase.
 pub(crate) fn decode_text(bytes: &[u8]) -> Option<String> {
     let wide = |unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks();
@@ -360,5 +362,27 @@ mod tests {
         let error = read_small(Path::new("/dev/zero")).unwrap_err();
         assert!(error.to_string().contains("longer than"), "{error}");
         assert!(read_small(Path::new("/dev/null")).unwrap().is_empty());
+    }
+
+    /// Passphrase files are decoded in this way, and another passphrase would lock an archive.
+    #[test]
+    fn a_text_is_the_same_however_an_editor_has_saved_it() {
+        for saved in [
+            &b"pw\n"[..],
+            b"pw\r",
+            b"pw\r\n\x1a",
+            b"\xef\xbb\xbfpw\r\n",
+            b"\xff\xfep\0w\0\r\0\n\0",
+            b"\xfe\xff\0p\0w\0\r\0\n",
+        ] {
+            assert_eq!(decode_text(saved).as_deref(), Some("pw\n"), "{saved:?}");
+        }
+    }
+
+    #[test]
+    fn damaged_or_unmarked_utf_16_is_refused() {
+        for saved in [&b"\xff\xfep\0w"[..], b"\xff\xfep\0\0\xd8", b"p\0w\0"] {
+            assert_eq!(decode_text(saved), None, "{saved:?}");
+        }
     }
 }
