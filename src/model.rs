@@ -148,31 +148,7 @@ impl fmt::Display for CollectionName {
 
 /// True if `name` matches `pattern`, where `*` stands for any characters and `?` for one. Case matters.
 pub fn matches_glob(pattern: &str, name: &str) -> bool {
-    let pattern: Vec<char> = pattern.chars().collect();
-    let name: Vec<char> = name.chars().collect();
-    let mut p = 0;
-    let mut n = 0;
-    // After a mismatch, the last `*` takes one more character. This needs at most pattern length times name length
-    // steps.
-    let mut retry: Option<(usize, usize)> = None;
-    while n < name.len() {
-        match pattern.get(p) {
-            Some('*') => {
-                retry = Some((p + 1, n));
-                p += 1;
-            }
-            Some(one) if *one == '?' || *one == name[n] => (p, n) = (p + 1, n + 1),
-            _ => match retry {
-                Some((after_star, taken)) => {
-                    p = after_star;
-                    n = taken + 1;
-                    retry = Some((after_star, n));
-                }
-                None => return false,
-            },
-        }
-    }
-    pattern[p..].iter().all(|rest| *rest == '*')
+    wildmatch::WildMatch::new(pattern).matches(name)
 }
 
 /// The names that a pattern selects: the name that equals it, or else all names that match it.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use crate::error::Result;
-use crate::storage::small_file::{MAX_SMALL_FILE_BYTES, rfc3339};
+use crate::storage::small_file::MAX_SMALL_FILE_BYTES;
 use crate::storage::{MANIFEST, Storage};
 
 /// The time within which a prune deletes an archive after it has announced the deletion. An older announcement, or an
@@ -27,7 +27,6 @@ pub(super) const DELETED: HiddenRecord<DeletionMark> = HiddenRecord {
 #[derive(Serialize, Deserialize)]
 pub(super) struct DeletionMark {
     version: u32,
-    #[serde(with = "rfc3339")]
     time: Timestamp,
 }
 

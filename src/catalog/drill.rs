@@ -11,7 +11,7 @@ use super::entry::split_collection_from_archive_name;
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged, hidden_prefix};
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{MAX_SMALL_FILE_BYTES, rfc3339};
+use crate::storage::small_file::MAX_SMALL_FILE_BYTES;
 
 /// The result of the last drill of an archive.
 const DRILLED: HiddenRecord<DrillMark> = HiddenRecord {
@@ -35,7 +35,6 @@ pub(crate) struct DrillMark {
     pub archive: String,
     /// The seal (overall checksum) of the archive that was drilled, which identifies its content.
     pub seal: String,
-    #[serde(with = "rfc3339")]
     pub time: Timestamp,
     pub exit_code: u8,
     /// The seconds until the restored collection, and those that were drilled together with it, could be searched. It

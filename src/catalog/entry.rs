@@ -8,8 +8,6 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::storage::small_file::rfc3339;
-
 /// The prefix of the tag that records the alias in an archive made by `col backup ALIAS`. The archive itself is named
 /// after the collection behind the alias.
 pub(crate) const ALIAS_TAG: &str = "by-alias:";
@@ -39,7 +37,6 @@ pub struct Entry {
     /// The name of the collection that the archive holds.
     pub collection: String,
     /// The time at which the backup started.
-    #[serde(with = "rfc3339")]
     pub timestamp: Timestamp,
     /// The name of the archive's file or folder at the destination.
     pub file: String,

@@ -18,7 +18,7 @@ use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::printed;
 use crate::retry::pause_before_second_reading;
 use crate::storage::Storage;
-use crate::storage::small_file::{read_json_if_valid, rfc3339, to_bytes};
+use crate::storage::small_file::{read_json_if_valid, to_bytes};
 use crate::sync::Heartbeat;
 
 /// How often the reader of an archive rewrites the file that protects the archive from a prune. The interval is much
@@ -55,7 +55,6 @@ struct ReaderOrPruneFile {
     /// A description of the reader or the prune for the user, such as "restore into `Article` on host a".
     reader: String,
     /// The time at which the file expires. A reader's file protects the archive from deletion until then.
-    #[serde(with = "rfc3339")]
     until: Timestamp,
 }
 

@@ -17,7 +17,7 @@ use super::entry::{Entry, is_far_in_future, split_collection_from_archive_name};
 use crate::error::{Error, Kind, Result};
 use crate::model::Selector;
 use crate::storage::Storage;
-use crate::storage::small_file::{read_bytes, rfc3339, to_bytes};
+use crate::storage::small_file::{read_bytes, to_bytes};
 
 const FOLDER: &str = ".runs";
 const START: &str = "start.json";
@@ -34,7 +34,6 @@ pub(crate) struct RunRecord {
     version: u32,
     /// The id of the run, which is the same as in the state directory.
     pub id: String,
-    #[serde(with = "rfc3339")]
     pub started: Timestamp,
     /// The number by which runs are sorted: the run's start in Unix microseconds, or more if an earlier run had a later
     /// start by its own clock. It is set when the record is first saved.
@@ -86,7 +85,6 @@ pub(crate) struct SavedArchive {
 /// The time at which a backup run ended, and its exit code.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct RunEnd {
-    #[serde(with = "rfc3339")]
     pub time: Timestamp,
     pub exit_code: u8,
 }

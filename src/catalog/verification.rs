@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::hidden_file::{HiddenFile, HiddenRecord, IfDamaged};
 use crate::error::Result;
 use crate::storage::Storage;
-use crate::storage::small_file::{MAX_SMALL_FILE_BYTES, rfc3339};
+use crate::storage::small_file::MAX_SMALL_FILE_BYTES;
 
 /// The result of the last verification of an archive.
 pub(crate) const VERIFIED: HiddenRecord<Verification> = HiddenRecord {
@@ -29,7 +29,6 @@ pub struct Verification {
     /// The seal (overall checksum) of the archive that was verified. The result holds only for that content.
     pub seal: String,
     /// The time at which the verification ended.
-    #[serde(with = "rfc3339")]
     pub time: Timestamp,
     /// False if the verification found damage in the archive, or a difference from its collection.
     pub is_good: bool,

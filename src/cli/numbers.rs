@@ -1,23 +1,13 @@
 //! Formats sizes, durations and rates for people: 1.2 GB, 2m 05s, 8,123/s. Counts are formatted by `crate::count`.
 
 use crate::count::grouped;
+use bytesize::ByteSize;
 use jiff::Timestamp;
 use std::time::Duration;
 
 /// Bytes in powers of ten with one decimal: `999 B`, `1.2 GB`.
 pub fn bytes(number: u64) -> String {
-    const UNITS: [&str; 6] = ["kB", "MB", "GB", "TB", "PB", "EB"];
-    if number < 1000 {
-        return format!("{number} B");
-    }
-    let mut value = number as f64 / 1000.0;
-    let mut unit = 0;
-    // 999.95 would be shown as 1000.0.
-    while value >= 999.95 && unit + 1 < UNITS.len() {
-        value /= 1000.0;
-        unit += 1;
-    }
-    format!("{value:.1} {}", UNITS[unit])
+    ByteSize(number).display().si().to_string()
 }
 
 /// Formats a duration in its two largest units: `340ms`, `9s`, `2m 05s`, `1h 02m`, `3d 04h`.

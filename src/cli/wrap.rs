@@ -2,6 +2,8 @@
 
 mod commands;
 
+use console::measure_text_width;
+
 /// The minimum terminal width at which lines are wrapped. A narrower terminal is left to break lines by itself.
 pub(super) const MIN_WRAP_COLUMNS: usize = 40;
 
@@ -20,7 +22,7 @@ pub(super) fn wrapped(text: &str, width: usize) -> String {
 /// The first words of a text that fit into `width` columns, and at least one.
 pub(super) fn first_words_that_fit(text: &str, width: usize) -> String {
     let mut kept = text;
-    while visible_width(kept) + usize::from(kept != text) > width
+    while measure_text_width(kept) + usize::from(kept != text) > width
         && let Some((start, _)) = kept.rsplit_once(' ')
     {
         kept = start;
@@ -99,7 +101,7 @@ fn wrap_words(line: &str, indent: usize, width: usize) -> String {
     let mut used = 0;
     let mut separator = "";
     for word in split_outside_backticks(line) {
-        let fits = used + separator.len() + visible_width(word) <= width;
+        let fits = used + separator.len() + measure_text_width(word) <= width;
         if used > indent && !word.is_empty() && !fits {
             text.truncate(text.trim_end_matches(' ').len());
             text += &format!("\n{:indent$}", "");
@@ -108,7 +110,7 @@ fn wrap_words(line: &str, indent: usize, width: usize) -> String {
         }
         text += separator;
         text += word;
-        used += separator.len() + visible_width(word);
+        used += separator.len() + measure_text_width(word);
         separator = " ";
     }
     text
@@ -131,23 +133,13 @@ fn continuation_indent(line: &str, width: usize) -> usize {
     let values = text
         .match_indices("  ")
         .map(|(at, _)| text[at..].trim_start());
-    let starts = values.map(|value| visible_width(line) - visible_width(value));
+    let starts =
+        values.map(|value| measure_text_width(line).saturating_sub(measure_text_width(value)));
     let plain = (line.len() - text.len() + 2).min(width / 2);
     starts
         .take_while(|it| *it <= width / 2)
         .last()
         .unwrap_or(plain)
-}
-
-/// The number of characters, without the codes of colours.
-fn visible_width(text: &str) -> usize {
-    let mut is_code = false;
-    let is_shown = |letter: &char| {
-        let was_code = is_code || *letter == '\u{1b}';
-        is_code = was_code && *letter != 'm';
-        !was_code
-    };
-    text.chars().filter(is_shown).count()
 }
 
 #[cfg(test)]
@@ -181,7 +173,10 @@ mod tests {
                 format!("elysiactl col clear Article --where {filter} --backup-to backups --force");
             for width in 40..100 {
                 let text = wrapped(&format!("  hint: run `{command}`."), width);
-                assert!(text.lines().all(|it| visible_width(it) <= width), "{text}");
+                assert!(
+                    text.lines().all(|it| measure_text_width(it) <= width),
+                    "{text}"
+                );
                 let shown = text.strip_prefix("  hint: run\n").unwrap();
                 // A shell removes a backslash together with the end of its line.
                 let shown = shown.replace("\\\n", "");

@@ -34,17 +34,3 @@ pub(crate) fn to_bytes(value: &impl Serialize) -> Result<Vec<u8>> {
         Error::new(Kind::Failed, "cannot describe an archive as JSON").with_cause(cause)
     })
 }
-
-/// Times as RFC 3339, because people read these files.
-pub(crate) mod rfc3339 {
-    use jiff::Timestamp;
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    pub fn serialize<S: Serializer>(time: &Timestamp, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(time)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(text: D) -> Result<Timestamp, D::Error> {
-        String::deserialize(text)?.parse().map_err(D::Error::custom)
-    }
-}

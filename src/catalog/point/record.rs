@@ -14,7 +14,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::catalog::entry::{Entry, split_collection_from_archive_name};
 use crate::catalog::tenant_hash::TenantHash;
-use crate::storage::small_file::rfc3339;
 
 /// The version of the stored form of a record and of a summary.
 pub(super) const VERSION: u32 = 1;
@@ -23,7 +22,6 @@ pub(super) const VERSION: u32 = 1;
 /// the same when it is renamed or resealed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct ArchiveRef {
-    #[serde(with = "rfc3339")]
     pub started: Timestamp,
     /// The id of the backup job that made the archive.
     pub id: String,

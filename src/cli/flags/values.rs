@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 use std::path::Path;
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use jiff::Timestamp;
 
 use crate::cli::protect::matches_glob;
@@ -58,33 +59,10 @@ pub(crate) fn parse_time_or_age(text: &str) -> Result<Timestamp, String> {
 
 /// A number of bytes: `256MB` (10^6), `256MiB` (2^20), `4096`.
 pub fn size(text: &str) -> Result<u64, String> {
-    let text = text.trim();
-    let split = text
-        .find(|letter: char| !letter.is_ascii_digit() && letter != '.')
-        .unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
-    let factor = unit_factor(unit.trim());
-    match (number.parse::<f64>(), factor) {
-        (Ok(number), Some(factor)) if number * factor >= 1.0 && number * factor < 1e18 => {
-            Ok((number * factor) as u64)
-        }
+    const TOO_MANY: u64 = 1_000_000_000_000_000_000;
+    match text.trim().parse() {
+        Ok(ByteSize(bytes @ 1..TOO_MANY)) => Ok(bytes),
         _ => Err("not a size; hint: use a number with a unit, such as 256MB or 1GiB".to_owned()),
-    }
-}
-
-fn unit_factor(unit: &str) -> Option<f64> {
-    let binary = |power: i32| Some(1024f64.powi(power));
-    match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => Some(1.0),
-        "k" | "kb" => Some(1e3),
-        "m" | "mb" => Some(1e6),
-        "g" | "gb" => Some(1e9),
-        "t" | "tb" => Some(1e12),
-        "kib" => binary(1),
-        "mib" => binary(2),
-        "gib" => binary(3),
-        "tib" => binary(4),
-        _ => None,
     }
 }
 
@@ -308,6 +286,7 @@ mod tests {
             ("256 mb", 256_000_000),
             ("1GiB", 1 << 30),
             ("1.5k", 1500),
+            ("4.1MB", 4_100_000),
         ];
         for (text, bytes) in cases {
             assert_eq!(size(text), Ok(bytes), "{text}");

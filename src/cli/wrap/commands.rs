@@ -3,7 +3,7 @@
 //! A message has its commands between backticks. A shell would run the output of such a command, so a terminal shows
 //! it without them, on a line of its own.
 
-use super::visible_width;
+use console::measure_text_width;
 
 /// The beginnings of the commands that messages tell the user to run.
 const COMMAND_PREFIXES: [&str; 4] = ["elysiactl ", "curl ", "cat ", "rm "];
@@ -61,7 +61,7 @@ pub(super) fn find_pasteable_command(line: &str) -> Option<CommandInText<'_>> {
 /// whole.
 pub(super) fn wrap_shell_command(command: &str, indent: usize, width: usize) -> String {
     for indent in [indent, NARROW_INDENT] {
-        if indent + visible_width(command) <= width {
+        if indent + measure_text_width(command) <= width {
             return format!("{:indent$}{command}", "");
         }
     }
@@ -69,7 +69,7 @@ pub(super) fn wrap_shell_command(command: &str, indent: usize, width: usize) -> 
     let room = width - CONTINUATION.len();
     for argument in split_keeping_flags_with_values(command, room - NARROW_INDENT - 2) {
         match lines.last_mut() {
-            Some(line) if visible_width(line) + visible_width(&argument) < room => {
+            Some(line) if measure_text_width(line) + measure_text_width(&argument) < room => {
                 line.push(' ');
                 line.push_str(&argument);
             }
@@ -87,7 +87,7 @@ fn split_keeping_flags_with_values(command: &str, room: usize) -> Vec<String> {
         if let Some(flag) = arguments.last_mut()
             && flag.starts_with('-')
             && !word.starts_with('-')
-            && visible_width(flag) + visible_width(word) < room
+            && measure_text_width(flag) + measure_text_width(word) < room
         {
             flag.push(' ');
             flag.push_str(word);

@@ -12,7 +12,6 @@ use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, JobKind, Verdict};
 use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
 use crate::model::address::Address;
-use crate::storage::small_file::rfc3339;
 
 const FILE: &str = "run.json";
 
@@ -25,7 +24,6 @@ const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 pub(crate) struct RunState {
     pub id: JobId,
     pub kind: JobKind,
-    #[serde(with = "rfc3339")]
     pub started: Timestamp,
     /// A hash that is the same for every run with the same verb, server, selection and destination.
     pub key: String,

@@ -12,7 +12,7 @@ use crate::job::JobId;
 use crate::journal::{Holder, Process};
 use crate::model::CollectionName;
 use crate::storage::Storage;
-use crate::storage::small_file::{read_bytes, rfc3339};
+use crate::storage::small_file::read_bytes;
 
 /// The maximum size of a lease file, in bytes.
 const LONGEST: u64 = 4 << 10;
@@ -43,7 +43,6 @@ pub(super) struct LeaseContent {
     /// The process namespace in which `pid` is valid.
     among: Option<String>,
     /// The time of the last renewal, by the clock of the process that wrote the lease.
-    #[serde(with = "rfc3339")]
     pub heartbeat: Timestamp,
     /// True while the process works on the job. False after it has stopped normally, when the job can be resumed.
     pub is_at_work: bool,

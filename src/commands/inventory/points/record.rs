@@ -14,7 +14,6 @@ use crate::job::JobId;
 use crate::journal::{
     Encoding, FilePerCollection, JobFolder, JobRecord, Note, OnDamage, OnRestart, StateDir,
 };
-use crate::storage::small_file::rfc3339;
 
 /// A note with the paths of the holders of one collection of a job, one in each line. A prune keeps what an unfinished
 /// job names.
@@ -62,7 +61,6 @@ pub(crate) struct TenantSources {
 pub(in crate::commands) struct UsedHolder {
     pub file: String,
     pub seal: String,
-    #[serde(with = "rfc3339")]
     pub started: Timestamp,
     /// The id of the backup run that has made the archive, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
