@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Restores a plain `jsonl` archive into a new collection, with only Python's standard library and zstdcat.
 
-It shows that a backup does not depend on elysiactl; docs/reference/archive-format.md describes the files.
+It shows that a backup does not depend on elysiactl; docs/archive-format.md describes the files.
 It checks no checksum and no search, does not read the objects back, and cannot resume: after a failure, delete the
 collection and start again. Restore referred collections first, because a reference to a missing object is a failure.
 WEAVIATE_API_KEY holds the server's key, if it needs one.

@@ -51,7 +51,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The process exit code of this kind (`docs/reference/exit-codes.md`).
+    /// The process exit code of this kind (`docs/scripts.md`).
     pub const fn exit_code(self) -> u8 {
         match self {
             Kind::Failed => 1,

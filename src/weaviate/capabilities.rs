@@ -65,7 +65,7 @@ pub(crate) enum Capability {
     /// A shard can get more replicas than the factor of its collection.
     ReplicaMovement,
     Aliases,
-    /// Requests need the permissions that docs/reference/permissions.md lists.
+    /// Requests need the permissions that docs/permissions.md lists.
     CurrentPermissions,
     RotationalQuantization,
     OneBitRotationalQuantization,

@@ -62,7 +62,7 @@ fn a_filter_by_a_reference_leads_to_ids_and_the_manual() {
         let words = format!("col clear Passage --force --where {filter}");
         let ended = world.run(&words).exits(Exit::Usage);
         ended.assert_says("--ids");
-        ended.assert_says("docs/howto/clear.md#delete-some-objects");
+        ended.assert_says("help -k clear#delete-some-objects");
     }
 }
 
@@ -148,13 +148,13 @@ fn too_many_inactive_tenants_lead_to_the_recipe_of_the_manual() {
         )
         .exits(code)
         .assert_says("at most 8")
-        .assert_says("docs/reference/clearing.md#many-inactive-tenants");
+        .assert_says("help -k clear#many-inactive-tenants");
     }
     world
         .run("col clear --help")
         .assert_has_words("at most eight");
 
-    let page = include_str!("../../docs/reference/clearing.md");
+    let page = include_str!("../../docs/clear.md");
     let (_, passage) = page.split_once("## Many inactive tenants").unwrap();
     let recipe = passage
         .split("```")

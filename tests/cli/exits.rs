@@ -1,4 +1,4 @@
-//! Every exit code (`docs/reference/exit-codes.md`), how it is reached, and the exact error text.
+//! Every exit code (`docs/scripts.md`), how it is reached, and the exact error text.
 
 use std::collections::BTreeSet;
 

@@ -59,7 +59,8 @@ fn no_message_spells_out_a_command_to_run() {
     for (path, source) in product() {
         if !EXEMPT.iter().any(|it| path.starts_with(it)) {
             let mut commands = spelled_commands(&source);
-            commands.retain(|it| !MENTIONS.contains(&it.as_str()));
+            // A page of the manual is the same whatever the flags are.
+            commands.retain(|it| !MENTIONS.contains(&it.as_str()) && !it.starts_with("help -k "));
             found.extend(commands.iter().map(|it| format!("{path}: {it}")));
         }
     }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Four disasters of docs/howto/runbook.md, with the commands of that page, on servers with RBAC and on MinIO.
+"""Four disasters of docs/recover.md, with the commands of that page, on servers with RBAC and on MinIO.
 
 Starts the given `weaviate` and `minio` on loopback. Seven collections with references, tenants, an alias, two roles and two
 users must end equal after at most two commands.
@@ -22,7 +22,7 @@ from pathlib import Path
 from cluster import Cluster, call, must, wait_until
 from server import Server
 
-PAGE = Path(__file__).parents[2] / "docs/howto/runbook.md"
+PAGE = Path(__file__).parents[2] / "docs/recover.md"
 NIGHT = "elysiactl col backup --all -o s3://my-bucket/weaviate --activate-tenants --with-access --resume --verify --keep-last 7"
 # The flags that the page adds to a restore if the server had roles.
 WITH_ROLES = " --with-access --new-keys-to keys.json"

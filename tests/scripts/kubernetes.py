@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the steps of docs/howto/kubernetes.md as printed, with a real API server, Job controller, Weaviate and MinIO.
+"""Runs the steps of docs/schedulers.md#kubernetes as printed, with a real API server, Job controller, Weaviate and MinIO.
 
 Each namespace has a quota and warns of pods below the "restricted" security standard; a warning is an error. `kubelet.py`
 runs the pods, so no image is built. conda-forge has the programs in `etcd`, `kubernetes-server`, `kubernetes-client`,
@@ -27,7 +27,8 @@ from kubelet import Kubelet
 from manual import ROOT, blocks, replaced
 from server import Server
 
-PAGE, TOKEN, KEY, OBJECTS = "kubernetes.md", secrets.token_hex(16), secrets.token_hex(16), 300
+SHARES, SHARES_PAGE = "One collection in several pods", "deploy/kubernetes/README.md"
+PAGE, TOKEN, KEY, OBJECTS = "Kubernetes", secrets.token_hex(16), secrets.token_hex(16), 300
 WITH_KEY = {
     "AUTHENTICATION_ANONYMOUS_ACCESS_ENABLED": "false",
     "AUTHENTICATION_APIKEY_ENABLED": "true",
@@ -244,7 +245,7 @@ def see_an_unfinished_job(reader):
 
 def back_up_in_shares(reader):
     """Returns the name of the archive."""
-    reader.write_kustomization(blocks(PAGE, "One collection in several pods")[0])
+    reader.write_kustomization(blocks(SHARES, page=SHARES_PAGE)[0])
     reader.run("kubectl apply -k .")
     assert reader.has_succeeded("weaviate-finish")
     said = reader.run("kubectl -n backups logs job/weaviate-finish; kubectl delete -k .")
@@ -253,7 +254,7 @@ def back_up_in_shares(reader):
 
 
 def restore_in_shares(reader, archive):
-    kustomization = blocks(PAGE, "One collection in several pods")[1]
+    kustomization = blocks(SHARES, page=SHARES_PAGE)[1]
     reader.write_kustomization(re.sub(r"Article_full_\w+", archive, kustomization))
     with slow_pods(reader.kubelet):
         reader.run("kubectl apply -k .")

@@ -6,9 +6,10 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 
 
-def blocks(page, heading=None):
-    """The code blocks of a page in docs/howto, in the section with this heading or before the first one."""
-    sections = (ROOT / "docs/howto" / page).read_text().split("\n## ")
+def blocks(chapter, heading=None, page="docs/schedulers.md"):
+    """The code blocks of a chapter of a page, in the section with this heading or before the first one."""
+    chapters = (ROOT / page).read_text().split("\n## ")
+    sections = next(text for text in chapters if text.startswith(f"{chapter}\n")).split("\n### ")
     section = next(text for text in sections if text.startswith(f"{heading}\n")) if heading else sections[0]
     return re.findall(r"^```\S*\n(.*?)^```", section, re.DOTALL | re.MULTILINE)
 

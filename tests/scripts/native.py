@@ -13,7 +13,7 @@ from server import Server, arguments
 
 args = arguments(__doc__).parse_args()
 server = Server(args.url)
-page = (Path(__file__).parents[2] / "docs/explanation/server-backup.md").read_text()
+page = (Path(__file__).parents[2] / "docs/recover.md").read_text()
 section = page.split("## The fast way back")[1].split("\n## ")[0]
 own_restore, correction = re.findall(r"```\S+\n(.*?)```", section, re.DOTALL)
 backup_id = uuid.uuid4().hex

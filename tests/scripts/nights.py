@@ -27,7 +27,7 @@ from pathlib import Path
 
 from cluster import NODES, Cluster, call, must
 
-PAGE = Path(__file__).parents[2] / "docs/howto/nightly.md"
+PAGE = Path(__file__).parents[2] / "docs/backup.md"
 KEPT = 7
 # These never sleep or go. The first imports all its objects again and again; the second sends the slow batches.
 IMPORTER, SLOW = "a-importer", "b-slow"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tries each row of docs/reference/permissions.md on a server with roles, which it starts from a given binary.
+"""Tries each row of docs/permissions.md on a server with roles, which it starts from a given binary.
 
 With exactly the permissions of its row, a command must succeed. Without one of them, it must not succeed without a
 warning, and if it fails, it must have changed nothing.
@@ -17,7 +17,7 @@ from pathlib import Path
 
 from cluster import call, must, wait_until
 
-PAGE = Path(__file__).parents[2] / "docs/reference/permissions.md"
+PAGE = Path(__file__).parents[2] / "docs/permissions.md"
 # The words for the command in the first cell of each row.
 COMMANDS = {
     "col ls": "col ls",

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the steps of docs/howto/systemd.md as printed, under this machine's systemd in a guest without a network.
+"""Runs the steps of docs/schedulers.md#systemd as printed, under this machine's systemd in a guest without a network.
 
 The guest is emulated, so it needs neither KVM nor root. Its servers are two sandboxes, which have no keys. So the steps with a key
 must end with a refusal of that key, which shows that the service has read and sent it. Needs Debian's `qemu-system-x86`,
@@ -16,7 +16,7 @@ from pathlib import Path
 
 from manual import ROOT, blocks
 
-PAGE = "systemd.md"
+PAGE = "systemd"
 PROGRAMS = ["/lib/systemd/systemd", "/lib/systemd/systemd-journald", "/usr/sbin/useradd", "/bin/mount", "/bin/bash"]
 PROGRAMS += [f"/usr/bin/{name}" for name in ("systemctl", "journalctl", "systemd-run", "install")]
 UNITS = ["systemd-journald.service", "systemd-journald.socket", "timers.target", "network-online.target"]

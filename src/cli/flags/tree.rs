@@ -36,6 +36,7 @@ pub(crate) const VERSION: &str = concat!(
     long_version = VERSION,
     max_term_width = 100,
     after_help = "Example:\n  elysiactl col backup Article -o ./backups --resume\n\n\
+                  `elysiactl help -k PAGE` prints a page of the manual, and `help -k` lists them. \
                   --help shows the global flags, such as --url. \
                   Most flags may also be set in the environment as ELYSIACTL_<FLAG>, such as ELYSIACTL_WORKERS=4."
 )]

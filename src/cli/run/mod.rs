@@ -22,6 +22,7 @@ mod jobs;
 mod keys;
 mod leftovers;
 mod local_job;
+mod manual;
 mod meant_job;
 mod monitor;
 mod pipes;
@@ -98,6 +99,9 @@ pub fn run() -> ExitCode {
     let mut environment = Environment::of_process().with_file_cache([]);
     if completion::print_completions_if_requested(&words, &environment) {
         return ExitCode::DONE;
+    }
+    if let Some((text, code)) = manual::answer(&words) {
+        return print_text(&text, code);
     }
     crate::disk::allow_many_files();
     let prepared =

@@ -199,7 +199,7 @@ impl<'a> Transfer<'a> {
         let message = format!("the key for {address} lacks these permissions: {lacking}");
         Err(Error::new(Kind::Unauthorised, message)
             .with_kept("nothing was changed")
-            .with_hint("grant the key the permissions listed in docs/reference/permissions.md"))
+            .with_hint("grant the key the permissions listed in `elysiactl help -k permissions`"))
     }
 
     /// Fails if the `users` cannot be created: the server has no database users, or the file `keys` already has a key

@@ -516,7 +516,7 @@ fn check_inactive_and_offloaded_tenants(
     };
     let are_too_many = method == ClearMethod::ById && inactive.len() > TENANTS_PER_WINDOW;
     let in_groups = format!(
-        "with --tenant; docs/reference/clearing.md#many-inactive-tenants has a command that clears all, {TENANTS_PER_WINDOW} at a time"
+        "with --tenant; `elysiactl help -k clear#many-inactive-tenants` has a command that clears all, {TENANTS_PER_WINDOW} at a time"
     );
     let advice = if request.block_writes {
         "activate the inactive tenants on the server first, because --block-writes needs all of them active".to_owned()

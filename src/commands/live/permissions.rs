@@ -2,7 +2,7 @@
 //!
 //! So a job is refused at its start, and does not stop halfway. Each command lists the steps that it will take, and
 //! this module knows which Weaviate permissions each step needs. The table for users is in
-//! `docs/reference/permissions.md`.
+//! `docs/permissions.md`.
 
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Reaction, Result};
@@ -76,7 +76,7 @@ pub(crate) async fn check_api_key_permissions(
         return Ok(());
     }
     Err(Error::new(Kind::Unauthorised, message)
-        .with_hint("grant the key the permissions listed in docs/reference/permissions.md"))
+        .with_hint("grant the key the permissions listed in `elysiactl help -k permissions`"))
 }
 
 /// Warns if the server's list of collections may be incomplete, because the API key may read only some collections.

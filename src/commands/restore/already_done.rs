@@ -1,5 +1,5 @@
 //! Decides what a restore with `--resume` does if its job has finished: it repeats the result, or says that it writes
-//! again. `docs/reference/exit-codes.md` has the rule as a table.
+//! again. `docs/scripts.md` has the rule as a table.
 
 use std::path::Path;
 

@@ -95,7 +95,7 @@ impl BackupTrial {
                 check_backup_permissions(&client)
             })
             .await;
-        let remedy = "grant the key the permissions listed in docs/reference/permissions.md";
+        let remedy = "grant the key the permissions listed in `elysiactl help -k permissions`";
         self.add_finding_for_check("permissions", permitted, remedy);
 
         // The note is only advice, and a failure to list tenants shows in the check of the permissions.

@@ -12,8 +12,8 @@ use crate::commands::inventory::points::TenantRestore;
 use crate::commands::receiver::{SchemaChanges, VectorPatch};
 use crate::model::Definition;
 
-/// The section of the manual that brings back the archived schema.
-const RUNBOOK_SECTION: &str = "docs/howto/runbook.md#one-collection-was-deleted";
+/// The command that prints the steps which bring back the archived schema.
+const RUNBOOK_SECTION: &str = "`elysiactl help -k recover#one-collection-was-deleted`";
 
 /// The greatest number of collections whose differences one remedy lists.
 const MAX_DESCRIBED_COLLECTIONS: usize = 3;

@@ -11,8 +11,8 @@ use crate::error::Unloaded;
 use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::Client;
 
-/// The page of the manual to which the remedy for an unloaded collection refers.
-const RUNBOOK: &str = "docs/howto/runbook.md";
+/// The command that prints the steps for an unloaded collection.
+const RUNBOOK: &str = "`elysiactl help -k recover#a-collection-is-not-loaded`";
 
 impl ServerState {
     /// Returns one problem, with the steps to repair it, for each collection that the server lists but has not loaded.

@@ -274,7 +274,7 @@ fn typed(test: Test, properties: &[PropertyType]) -> Result<TypedTest, Mistake> 
         let Some(order) = order else {
             let what = format!("`{name}` has the type {type_name}, which cannot be compared");
             let hint = "only `is null` and `is not null` work with this type; to select by its value, list the ids \
-                        and pass --ids, as in docs/howto/clear.md#delete-some-objects";
+                        and pass --ids, as in `elysiactl help -k clear#delete-some-objects`";
             return Err(Mistake::new(at, what).with_hint(hint));
         };
         Operand::of(order, &value.literal).ok_or_else(|| {

@@ -135,7 +135,7 @@ fn unexpected(text: &str, first: char) -> Mistake {
         '.' if text[1..].starts_with(|it: char| it.is_ascii_digit()) => mistake.with_hint("write a digit before the point: 0.5"),
         '.' => Mistake::new(0, "a filter cannot test a nested property").with_hint(
             "list the ids from a JSON backup, as in `jq -r '.objects[] | select(.properties.A.B == \"x\") | .id' ARCHIVE > ids.txt`, and pass --ids @ids.txt; \
-             for a reference, see docs/howto/clear.md#delete-some-objects",
+             for a reference, see `elysiactl help -k clear#delete-some-objects`",
         ),
         _ => mistake,
     }

@@ -36,7 +36,7 @@ impl Client {
 
     /// The hint for a request that the server does not allow.
     pub(in crate::weaviate) fn permissions_hint(&self) -> String {
-        self.hint_to_grant("the permissions listed in docs/reference/permissions.md")
+        self.hint_to_grant("the permissions listed in `elysiactl help -k permissions`")
     }
 
     fn hint_to_grant(&self, permissions: &str) -> String {

@@ -9,7 +9,7 @@ use super::shop::{
     write_profiles,
 };
 
-const RUNBOOK: &str = "docs/howto/runbook.md#one-collection-was-deleted";
+const RUNBOOK: &str = "`elysiactl help -k recover#one-collection-was-deleted`";
 
 #[track_caller]
 fn send(world: &World, method: &str, path: &str, body: &Value) {
@@ -104,7 +104,10 @@ fn status_names_the_differences_of_a_guessed_schema_and_prints_no_command() {
             ] {
                 assert!(remedy.contains(words), "{words}: {remedy}");
             }
-            assert!(!remedy.contains("elysiactl"), "{remedy}");
+            assert!(
+                !remedy.replace(RUNBOOK, "").contains("elysiactl"),
+                "{remedy}"
+            );
         };
         check();
         world.run("col backup").succeeds();
@@ -112,12 +115,14 @@ fn status_names_the_differences_of_a_guessed_schema_and_prints_no_command() {
     }
 }
 
-/// Requires that the fixes of all problems name this `difference` and the runbook, and have no command.
+/// Requires that the fixes of all problems name this `difference` and the runbook, and have no other command.
 #[track_caller]
 fn assert_only_runbook(world: &World, difference: &str) {
     let remedy = column(&problems(world), "remedy");
     assert!(
-        remedy.contains(difference) && remedy.contains(RUNBOOK) && !remedy.contains("elysiactl"),
+        remedy.contains(difference)
+            && remedy.contains(RUNBOOK)
+            && !remedy.replace(RUNBOOK, "").contains("elysiactl"),
         "{remedy}"
     );
 }

@@ -1,4 +1,4 @@
-//! The disasters of `docs/howto/runbook.md`, with the commands of that page.
+//! The disasters of `docs/recover.md`, with the commands of that page.
 
 use elysiactl::sandbox::{Settings, sample_id};
 use jiff::Timestamp;
@@ -20,7 +20,7 @@ struct Site {
 
 /// The commands in the section whose heading has these words.
 fn commands(heading: &str) -> Vec<String> {
-    let page = include_str!("../../../docs/howto/runbook.md");
+    let page = include_str!("../../../docs/recover.md");
     let mut sections = page.split("\n## ");
     let section = sections.find(|it| it.lines().next().unwrap().contains(heading));
     let lines = section
@@ -164,7 +164,7 @@ fn one_collection_was_deleted_and_is_gone() {
 #[test]
 #[ignore = "thorough"]
 fn one_collection_was_deleted_and_created_again() {
-    let page = include_str!("../../../docs/howto/runbook.md");
+    let page = include_str!("../../../docs/recover.md");
     let (_, echo) = page.split_once("echo '").unwrap();
     let (patch, _) = echo.split_once("' > default-vector.json").unwrap();
     let (_, other) = page.split_once("`unnamed`, write `").unwrap();

@@ -152,10 +152,7 @@ fn no_way_into_a_verification_hides_an_altered_object() {
                     code == control
                 );
                 let limit = "A repeated command does not read inactive tenants.";
-                assert!(
-                    code != 0
-                        || include_str!("../../../docs/explanation/guarantees.md").contains(limit)
-                );
+                assert!(code != 0 || include_str!("../../../docs/guarantees.md").contains(limit));
             });
             failed.extend(cell.err().map(|_| (way, activity, command)));
         }

@@ -1,4 +1,4 @@
-//! Runs every cell of the table in `docs/reference/exit-codes.md`, and compares what happens with the cell's words.
+//! Runs every cell of the table in `docs/scripts.md`, and compares what happens with the cell's words.
 
 use super::*;
 
@@ -91,7 +91,7 @@ fn observe_row(command: &str, target: &str) -> Vec<String> {
 #[test]
 #[ignore = "thorough"]
 fn every_cell_of_the_manual_is_what_the_command_does() {
-    let page = include_str!("../../../docs/reference/exit-codes.md");
+    let page = include_str!("../../../docs/scripts.md");
     let lines = page
         .lines()
         .skip_while(|it| !it.starts_with("| job | unfinished |"));

@@ -28,7 +28,7 @@ fn age_decrypts_an_archive_by_the_steps_in_the_manual() {
     let words =
         "col backup Article -o b --encrypt-to @backup.pub --compression gzip --batch-size 8";
     let archive = world.run(words).succeeds().path();
-    let manual = include_str!("../../../docs/howto/encryption.md");
+    let manual = include_str!("../../../docs/archive-format.md");
     let steps = manual
         .split("```")
         .find(|block| block.contains("age --decrypt"))

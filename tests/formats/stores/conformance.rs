@@ -185,7 +185,7 @@ fn another_object_store_conforms() {
 #[ignore = "thorough"]
 fn the_recipes_of_the_manual_work() {
     let desk = Desk::with(30);
-    let lines = include_str!("../../../docs/howto/object-stores.md").lines();
+    let lines = include_str!("../../../docs/storage.md").lines();
     let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
     for words in commands.filter(|words| words.contains("s3://")) {
         desk.run(words).succeeds();

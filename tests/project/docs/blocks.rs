@@ -1,5 +1,8 @@
 //! Runs every command block of README and docs against a sandbox, each page in one shell.
 //!
+//! The line `<!--new-scene:NAME-->` continues a page with a new shell, new servers and an empty home; `scene.rs` has the
+//! names.
+//!
 //! A block marked `sh` must succeed. A block marked `console` shows commands after `$ ` with their real output, which
 //! is compared without numbers, ids and times. Such a command must succeed unless it ends in `# exits with N`.
 //! No command may print a warning that `warnings.rs` does not expect on its page.
@@ -191,13 +194,26 @@ fn undated(line: &str) -> &str {
     dated.map_or(line, |(_, rest)| rest)
 }
 
+/// The start and the name of the scene to which a `line` of a page belongs.
+fn scene_at(text: &str, line: usize) -> (usize, &str) {
+    let mut scene = (0, "plain");
+    for (at, earlier) in text.lines().take(line).enumerate() {
+        if let Some(name) = earlier.strip_prefix("<!--new-scene:") {
+            scene = (at, name.trim_end_matches("-->"));
+        }
+    }
+    scene
+}
+
 fn check(page: &Path) {
     let text = std::fs::read_to_string(page).unwrap();
     let steps = steps(&text);
-    if steps.is_empty() {
-        return;
+    let mut outputs = Vec::new();
+    for part in steps.chunk_by(|one, next| scene_at(&text, one.line) == scene_at(&text, next.line))
+    {
+        let (_, name) = scene_at(&text, part[0].line);
+        outputs.extend(run(&Scene::of(page, name), part));
     }
-    let outputs = run(&Scene::of(page), &steps);
     let mut written = text.lines().map(str::to_owned).collect::<Vec<_>>();
     for (at, (step, (output, code))) in steps.iter().zip(&outputs).enumerate().rev() {
         let place = format!("{}:{}: {}", page.display(), step.line, step.command);

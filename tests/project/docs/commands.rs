@@ -1,4 +1,4 @@
-//! Writes `docs/reference/commands.md` from the parser, and checks the length and order of the help.
+//! Writes `docs/commands.md` from the parser, and checks the length and order of the help.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,9 @@ use crate::docs::pages;
 const HEAD: &str = "# Commands\n\n\
     <!-- Written by `UPDATE_DOCS=1 cargo test --test project docs::` from the program's own help. -->\n\n\
     `-h` shows the flags of a command that most people need; `--help` shows all, with examples. Most flags can also be\n\
-    set [in the environment](configuration.md#environment). [Shared flags](#shared-flags) and those of\n\
-    [every job](#flags-of-every-job) and [every command](#flags-of-every-command) are described once, at the end.\n";
+    set [in the environment](settings.md#environment). [Shared flags](#shared-flags) and those of\n\
+    [every job](#flags-of-every-job) and [every command](#flags-of-every-command) are described once, at the end.\n\
+    `elysiactl help -k PAGE` prints a page of this manual, `help -k PAGE#SECTION` one section, and `help -k` their list.\n";
 
 /// The commands that run jobs.
 const JOBS: [&str; 7] = [
@@ -147,7 +148,7 @@ fn the_reference_of_the_commands_is_current() {
         table(&of_every_job),
         table(&rows(&program, true))
     ));
-    pages::is_current(&pages::root().join("docs/reference/commands.md"), &text);
+    pages::is_current(&pages::root().join("docs/commands.md"), &text);
 }
 
 #[test]

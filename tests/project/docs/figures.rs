@@ -43,7 +43,7 @@ fn a_figure_without_a_source_is_found() {
 
 #[test]
 fn the_page_on_installing_names_the_versions_of_rust() {
-    let page = read("docs/howto/install.md");
+    let page = read("docs/start.md");
     for (file, key) in [
         ("Cargo.toml", "rust-version = \""),
         ("rust-toolchain.toml", "channel = \""),

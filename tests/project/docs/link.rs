@@ -1,4 +1,4 @@
-//! The slow connection of the page on flaky networks, which has one outage.
+//! The slow connection of the section on flaky networks, which has one outage.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

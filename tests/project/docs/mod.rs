@@ -2,9 +2,10 @@
 //!
 //! `UPDATE_DOCS=1 cargo test --test project docs:: -- --include-ignored` writes the generated pages and
 //! updates the output of the commands.
-//! `ELYSIACTL_TEST_PAGE=nightly,README` runs only the blocks of these pages.
+//! `ELYSIACTL_TEST_PAGE=backup,README` runs only the blocks of these pages.
 
 mod blocks;
+mod carried;
 mod commands;
 mod deploy;
 mod example;

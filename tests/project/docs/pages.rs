@@ -10,20 +10,27 @@ pub fn root() -> &'static Path {
     Path::new(NAMED.as_deref().unwrap_or(env!("CARGO_MANIFEST_DIR")))
 }
 
-/// README and every page of docs, sorted.
-pub fn all() -> Vec<PathBuf> {
-    let mut pages = vec![root().join("README.md")];
-    let mut open = vec![root().join("docs")];
+/// The Markdown files in a folder of the project and below it.
+fn markdown_files(folder: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let mut open = vec![root().join(folder)];
     while let Some(folder) = open.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             if path.extension().is_some_and(|ending| ending == "md") {
-                pages.push(path);
+                files.push(path);
             } else if path.is_dir() {
                 open.push(path);
             }
         }
     }
+    files
+}
+
+/// README and every page of docs, sorted.
+pub fn all() -> Vec<PathBuf> {
+    let mut pages = markdown_files("docs");
+    pages.push(root().join("README.md"));
     pages.sort();
     pages
 }
@@ -60,12 +67,40 @@ fn the_readme_is_short_and_every_page_is_in_the_summary() {
     }
 }
 
+/// The words of a file as `wc -w` counts them, so with its code and the bars of its tables.
+fn words_in(file: &Path) -> usize {
+    let text = std::fs::read_to_string(file).unwrap();
+    text.split_whitespace().count()
+}
+
 #[test]
-fn the_changelog_gives_each_release_at_most_six_lines() {
+fn the_manual_has_at_most_20_pages_and_26_000_words() {
+    let mut pages = all();
+    pages.retain(|page| !page.ends_with("commands.md"));
+    let words: usize = pages.iter().map(|page| words_in(page)).sum();
+    assert!(pages.len() <= 20, "{} pages", pages.len());
+    assert!(words <= 26_000, "{words} words");
+}
+
+#[test]
+fn the_changelog_has_at_most_3_000_words() {
+    let words = words_in(&root().join("CHANGELOG.md"));
+    assert!(words <= 3_000, "{words} words");
+}
+
+#[test]
+fn no_page_names_a_release() {
     let changelog = std::fs::read_to_string(root().join("CHANGELOG.md")).unwrap();
-    for release in changelog.split("\n## ").skip(1) {
-        let lines = release.lines().skip(1).filter(|line| !line.is_empty());
-        assert!(lines.count() <= 6, "{release}");
+    let sections = changelog.split("\n## ").skip(1);
+    let releases = Vec::from_iter(sections.filter_map(|it| it.split_whitespace().next()));
+    assert!(releases.contains(&"0.1.0"), "{releases:?}");
+    for page in all() {
+        let text = std::fs::read_to_string(&page).unwrap();
+        let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.');
+        let named = words
+            .map(|it| it.trim_end_matches('.'))
+            .find(|it| releases.contains(it));
+        assert_eq!(named, None, "{}", page.display());
     }
 }
 
@@ -90,6 +125,8 @@ pub fn linked_text(page: &Path, target: &str) -> Option<String> {
     let (file, heading) = target.split_once('#').unwrap_or((target, ""));
     let path = match file {
         "" => page.to_owned(),
+        // The design notes link from the root, so that they can move with their code.
+        file if file.starts_with('/') => root().join(&file[1..]),
         file => page.with_file_name(file),
     };
     let text = std::fs::read_to_string(&path).unwrap_or_default();
@@ -105,11 +142,11 @@ pub fn linked_text(page: &Path, target: &str) -> Option<String> {
 #[test]
 fn every_link_to_a_file_or_a_heading_is_valid() {
     let others = "ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md SECURITY.md \
-        src/archive/format.md src/journal/format.md benches/README.md \
-        tests/README.md tests/scripts/README.md tests/simulation/README.md";
+        benches/README.md tests/README.md tests/scripts/README.md tests/simulation/README.md";
     let others = others.split(' ').map(|name| root().join(name));
+    let notes = [markdown_files("src"), markdown_files("deploy")].concat();
     let mut broken = Vec::new();
-    for page in all().into_iter().chain(others) {
+    for page in all().into_iter().chain(others).chain(notes) {
         let text = std::fs::read_to_string(&page).unwrap();
         let targets = links(&text).filter(|target| linked_text(&page, target).is_none());
         broken.extend(targets.map(|target| format!("{}: {target}", page.display())));
@@ -118,7 +155,7 @@ fn every_link_to_a_file_or_a_heading_is_valid() {
 }
 
 #[test]
-fn every_page_that_the_program_names_exists() {
+fn every_page_that_the_sources_name_exists() {
     let mut count = 0;
     for (path, text) in crate::layers::product() {
         for (at, _) in text.match_indices("docs/") {

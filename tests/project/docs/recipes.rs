@@ -196,13 +196,13 @@ impl Recipe {
 #[ignore = "thorough"]
 fn the_line_without_a_profile() {
     let start = "elysiactl col backup --all";
-    let line = format!("{start}{}", after(&read("docs/howto/nightly.md"), start));
+    let line = format!("{start}{}", after(&read("docs/backup.md"), start));
     once(&line).survives_nights_with_failures();
 }
 
 /// The line and the backups that `config init` gives in the manual.
 fn crontab() -> Recipe {
-    let page = read("docs/howto/nightly.md");
+    let page = read("docs/backup.md");
     let table = &page[page.find("[profile.default.backup]").unwrap()..];
     Recipe {
         profile: table.split("```").next().unwrap().replace("/home/me", "~"),
@@ -432,7 +432,7 @@ fn the_slurm_array_of_shares_and_its_last_step() {
 #[test]
 #[ignore = "thorough"]
 fn each_weekly_drill_passes_on_a_second_server_after_a_crash_and_leaves_nothing_there() {
-    let page = read("docs/howto/drill.md");
+    let page = read("docs/monitor.md");
     let unit = read("deploy/systemd/elysiactl-drill.service");
     let cron = after(&page, "0 9 * * 0 ");
     assert_eq!(after(&unit, "Environment=XDG_CONFIG_HOME="), "/etc");

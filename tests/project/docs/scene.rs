@@ -21,28 +21,29 @@ pub struct Scene {
 }
 
 impl Scene {
-    pub fn of(page: &Path) -> Scene {
-        let name = page.file_stem().unwrap().to_str().unwrap();
+    /// The scene with this `name`, which the line `<!--new-scene:NAME-->` of the `page` has chosen.
+    pub fn of(page: &Path, name: &str) -> Scene {
         let main = World::new(Settings {
-            api_key: (name == "connect").then(|| "token".to_owned()),
+            api_key: (name == "key").then(|| "token".to_owned()),
             modules: vec!["text2vec-ollama".to_owned()],
             ..Settings::default()
         });
         let store = main.store();
         let spare = World::new(Settings::default());
-        let is_large = matches!(name, "install" | "resuming" | "flaky-network");
+        let is_large = matches!(name, "large" | "flaky-link");
         store.fill("Article", if is_large { 2_000 } else { 300 }, 64, 1);
         let mut url = main.sandbox.url();
         let mut grpc_url = main.sandbox.grpc_url();
         match name {
-            "go-back" | "moving-servers" => store.add_alias("Live", "Article"),
-            "searches" => store.unindex("Article", "", &[sample_id("Article", 1, 0)], None),
-            "flaky-network" => {
+            "alias" => store.add_alias("Live", "Article"),
+            "unindexed" => store.unindex("Article", "", &[sample_id("Article", 1, 0)], None),
+            "flaky-link" => {
                 let link = Link::default();
                 url = link.url_of(main.sandbox.addr());
                 grpc_url = link.url_of(main.sandbox.grpc_addr());
             }
-            _ => {}
+            "plain" | "large" | "key" => {}
+            _ => panic!("{}: there is no scene `{name}`", page.display()),
         }
         // The page's first block of Python is the file `script.py`.
         let text = std::fs::read_to_string(page).unwrap();

@@ -11,9 +11,9 @@ use crate::docs::recipes::{after, read};
 
 /// Each true warning of the manual's commands: the page, and a part of the text.
 const EXPECTED: &[(&str, &str)] = &[
-    ("other-files.md", "has no checksums"),
-    ("other-files.md", "`id` is stored nowhere"),
-    ("other-files.md", "are restored as properties"),
+    ("import.md", "has no checksums"),
+    ("import.md", "`id` is stored nowhere"),
+    ("import.md", "are restored as properties"),
 ];
 
 pub fn expected_on(page: &Path) -> Vec<&'static str> {
@@ -95,7 +95,7 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
             .iter()
             .map(|it| format!(" --node-url {}", it.sandbox.url())),
     );
-    let runbook = read("docs/howto/runbook.md");
+    let runbook = read("docs/recover.md");
     let restore = after(&runbook, "$ elysiactl ");
 
     run(&main, "config init --output s3://my-bucket/weaviate");

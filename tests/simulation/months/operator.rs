@@ -230,7 +230,7 @@ impl Month {
         self.follow_hints().map(drop)
     }
 
-    /// Puts one tenant back to a time, as `go-back.md` says. `rest` has the tenant and the time.
+    /// Puts one tenant back to a time, as `docs/restore.md` says. `rest` has the tenant and the time.
     pub fn go_back(&mut self, rest: &str) -> Judged {
         let (tenant, time) = rest.split_once(' ').unwrap();
         let line =

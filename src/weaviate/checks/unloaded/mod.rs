@@ -493,7 +493,7 @@ impl Client {
 
     fn unloaded_recovery_hint(&self, unloaded: &Unloaded, has_tenants: bool) -> String {
         let way_back = format!(
-            "`{}` and docs/howto/runbook.md show the way back",
+            "`{}` and `elysiactl help -k recover#a-collection-is-not-loaded` show the way back",
             PrintedCommand::new(Verb::Status)
         );
         match self.deactivation_command(unloaded) {

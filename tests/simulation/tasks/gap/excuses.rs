@@ -1,4 +1,4 @@
-//! The only changes that a job may miss. Each [`Excuse`] quotes the sentence of `docs/explanation/guarantees.md` that
+//! The only changes that a job may miss. Each [`Excuse`] quotes the sentence of `docs/guarantees.md` that
 //! permits it, and a run prints how many of its gaps have needed each.
 
 use std::cell::RefCell;
@@ -123,10 +123,7 @@ impl Drop for ExcuseCounts {
 
 #[test]
 fn the_manual_has_the_sentence_of_each_excuse() {
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/docs/explanation/guarantees.md"
-    );
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guarantees.md");
     let page = std::fs::read_to_string(path).unwrap();
     for (excuse, sentence) in SENTENCES {
         assert!(page.contains(sentence), "{excuse:?}: {sentence}");
