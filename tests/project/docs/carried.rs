@@ -20,7 +20,10 @@ fn every_page_is_listed_and_printed() {
         let text = std::fs::read_to_string(&page).unwrap();
         let printed = world.run(&format!("help -k {name}")).succeeds().stdout;
         assert_eq!(printed.lines().next(), text.lines().next());
-        assert_eq!(printed.lines().last(), text.lines().last());
+        let last = text
+            .lines()
+            .rfind(|it| !it.is_empty() && !it.starts_with("!["));
+        assert_eq!(printed.lines().last(), last);
         assert!(!printed.contains("<!--"), "{name}");
     }
 }
