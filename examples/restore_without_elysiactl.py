@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import Any
 
 
-def send(url: str, method: str, path: str, body: Any) -> Any:
-    text = json.dumps(body, allow_nan=False).encode()
+def send(url: str, method: str, path: str, body: Any = None) -> Any:
+    text = None if body is None else json.dumps(body, allow_nan=False).encode()
     request = urllib.request.Request(f"{url}/v1/{path}", text, {"Content-Type": "application/json"}, method=method)
     if key := os.environ.get("WEAVIATE_API_KEY"):
         request.add_unredirected_header("Authorization", f"Bearer {key}")
@@ -62,6 +62,8 @@ def read_archive(archive: Path) -> tuple[Any, Any]:
     indexes = [vector.get("vectorIndexConfig", {}) for vector in schema.get("vectorConfig", {}).values()]
     refuse_if(any(index.get("multivector", {}).get("enabled") for index in indexes), "has multi-vectors")
     refuse_if(any(schema["class"] in it["dataType"] for it in schema.get("properties") or []), "has a collection that refers to itself")
+    # The server would hash the stored hash again.
+    refuse_if(any("blobHash" in it["dataType"] for it in schema.get("properties") or []), "has a blobHash property")
     return schema, manifest
 
 
@@ -108,7 +110,10 @@ def restore(archive: Path, url: str) -> None:
     for start in range(0, len(inactive), 100):
         send(url, "PUT", f"schema/{name}/tenants", inactive[start : start + 100])
     for alias in manifest["aliases"]:
-        send(url, "POST", "aliases", {"alias": alias, "class": name})
+        # An alias outlives its collection. The server refuses one that leads to another collection.
+        wanted = {"alias": alias, "class": name}
+        if wanted not in (send(url, "GET", f"aliases?class={name}").get("aliases") or []):
+            send(url, "POST", "aliases", wanted)
     print(f"restored {count} objects of {name}; checksums and searches were not checked")
 
 

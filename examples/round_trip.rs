@@ -1,4 +1,10 @@
-//! Backs up a collection and restores it under another name. An interrupted call continues when it is repeated.
+//! Backs up a collection and restores it under another name.
+//!
+//! If a call is interrupted during the backup, the same call continues it. An interrupted restore is not continued that
+//! way, because the next call makes a new archive; pass its job to `Runner::resume` or `elysiactl jobs resume`.
+//!
+//! `WEAVIATE_API_KEY` holds the server's key, if it needs one. `WEAVIATE_GRPC_URL` holds its gRPC address, such as
+//! `http://localhost:50051`; without it, everything uses REST.
 //!
 //! `cargo run --example round_trip -- http://localhost:8080 Article ./example`
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it is a program")]
@@ -12,9 +18,8 @@ use elysiactl::api::{
 };
 
 /// Returns the exit code that the command line would have.
-pub async fn round_trip(url: &str, collection: &str, folder: &Path) -> Result<u8> {
-    let runner =
-        Runner::new(folder.join("jobs"), Connection::to(url))?.unfinished(Unfinished::Resume);
+pub async fn round_trip(server: Connection, collection: &str, folder: &Path) -> Result<u8> {
+    let runner = Runner::new(folder.join("jobs"), server)?.unfinished(Unfinished::Resume);
 
     let options = BackupOptions::new(CollectionName::parse(collection)?, folder.join("backups"));
     let request = Request::backup([options.format(Format::Jsonl).verify(true)]);
@@ -44,7 +49,10 @@ async fn main() -> Result<ExitCode> {
         eprintln!("usage: round_trip URL COLLECTION FOLDER");
         return Ok(ExitCode::from(2));
     };
-    round_trip(url, collection, Path::new(folder))
+    let mut server = Connection::to(url);
+    server.api_key = std::env::var("WEAVIATE_API_KEY").ok().map(Into::into);
+    server.grpc_url = std::env::var("WEAVIATE_GRPC_URL").ok();
+    round_trip(server, collection, Path::new(folder))
         .await
         .map(ExitCode::from)
 }

@@ -3,16 +3,18 @@
 
 mod create;
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use super::session::Session;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::drill::is_scratch_collection;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::event::Plan;
-use crate::model::{CollectionName, Definition, ReferenceGraph, Tenant, is_meant};
-use crate::weaviate::{Client, Connection, Role};
+use crate::model::{CollectionName, Definition, ReferenceGraph, Tenant, is_meant, is_pattern};
+use crate::weaviate::{Client, Collection, Connection, Role};
 pub(crate) use create::create_from_schema;
 pub use create::{create_collection, definitions_in};
 
@@ -39,6 +41,13 @@ pub(crate) struct CollectionDetails {
     pub replicas: usize,
     /// The number of shards, where each tenant is one; `None` if the server does not tell.
     pub shards: Option<u64>,
+    /// The aliases that lead to the collection, sorted; `None` if the server does not list them.
+    pub aliases: Option<Vec<String>>,
+}
+
+/// True if `word` is one of the `aliases`. A pattern selects collections only by their own names.
+pub(crate) fn names_alias(word: &str, aliases: Option<&[String]>) -> bool {
+    !is_pattern(word) && aliases.into_iter().flatten().any(|it| is_meant(word, it))
 }
 
 /// All collections of a server, sorted by name.
@@ -60,6 +69,7 @@ pub(crate) async fn list_collection_details(
     let client = Client::new(connection, Role::Source)?;
     lookup::connect_and_check_version(session, &client).await?;
     client.stop_waiting_for_shards();
+    let all_aliases = aliases_unless_refused(session, &client).await?;
     let mut rows = Vec::new();
     let mut names = Vec::new();
     for definition in session
@@ -68,13 +78,34 @@ pub(crate) async fn list_collection_details(
         .await?
     {
         let name = definition.name()?;
-        if patterns.is_empty() || patterns.iter().any(|it| is_meant(it, name.as_str())) {
-            rows.push(read_collection_details(session, &client, &definition).await?);
+        let aliases = all_aliases.as_ref().map(|all| {
+            let own = all.iter().filter(|(_, target)| *target == name.as_str());
+            Vec::from_iter(own.map(|(alias, _)| alias.clone()))
+        });
+        let selects =
+            |it: &String| is_meant(it, name.as_str()) || names_alias(it, aliases.as_deref());
+        if patterns.is_empty() || patterns.iter().any(selects) {
+            rows.push(read_collection_details(session, &client, &definition, aliases).await?);
             lookup::warn_if_counting_by_listing(session, &client);
         }
         names.push(name);
     }
     Ok((rows, names))
+}
+
+/// Every alias with its collection; `None` if the server refuses the list, which must not hide the collections.
+async fn aliases_unless_refused(
+    session: &Session,
+    client: &Client,
+) -> Result<Option<BTreeMap<String, String>>> {
+    let list = || async move {
+        match client.all_aliases().await {
+            Err(error) if !error.is_transient() => Ok(None),
+            all => all.map(Some),
+        }
+    };
+    let policy = session.context().policy;
+    policy.run("list aliases", list).await
 }
 
 /// The definitions of all collections of a server, by name, without the scratch collections of drills. Nothing is counted.
@@ -115,6 +146,7 @@ async fn read_collection_details(
     session: &Session,
     client: &Client,
     definition: &Definition,
+    aliases: Option<Vec<String>>,
 ) -> Result<CollectionDetails> {
     let name = definition.name()?;
     let vectors = definition.vectors()?;
@@ -157,6 +189,7 @@ async fn read_collection_details(
         inactive_tenants,
         replicas: definition.replicas()?,
         shards: tenants.map(|tenants| tenants as u64).or(shards),
+        aliases,
     })
 }
 
@@ -231,4 +264,22 @@ pub async fn show_collection(
     Ok(lookup::connect_and_find_collection(session, &client, name)
         .await?
         .definition)
+}
+
+/// Like [`show_collection`], but follows an alias.
+pub(crate) async fn show_collection_or_alias(
+    session: &Session,
+    connection: &Connection,
+    name: &CollectionName,
+) -> Result<Definition> {
+    let refusal = match show_collection(session, connection, name).await {
+        Err(error) if error.kind() == Kind::Usage => error,
+        shown => return shown,
+    };
+    let client = Client::new(connection, Role::Source)?;
+    let Ok(Collection::Alias(real)) = session.server_handle(&client).collection(name).await else {
+        return Err(refusal);
+    };
+    session.emit_note(&format!("alias `{name}` leads to `{real}`"));
+    show_collection(session, connection, &real).await
 }

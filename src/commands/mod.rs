@@ -44,7 +44,8 @@ pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};
 pub use clear::ClearPlan;
 pub(crate) use collections::{
-    CollectionDetails, create_from_schema, list_collection_details, summarise_schema,
+    CollectionDetails, create_from_schema, list_collection_details, names_alias,
+    show_collection_or_alias, summarise_schema,
 };
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
@@ -75,8 +76,9 @@ pub use inventory::{
     prune, show_archive,
 };
 pub(crate) use inventory::{
-    accept_losses, as_loss_of_last_archive, plan_single_archive_removal, read_archive_details,
-    read_archive_outline, rekey,
+    accept_losses, as_loss_of_last_archive, find_newest_archives, is_pruned_archive,
+    plan_single_archive_removal, read_aliases_and_tenants, read_archive_details,
+    read_archive_outline, rekey, resolve_archived_aliases,
 };
 pub use live::health::health;
 pub use live::identity::state_with_source_as_target as state_at_source;

@@ -5,6 +5,7 @@
 mod example;
 
 use elysiactl::api::{ClearOptions, CollectionName, Connection, Request, Risk, Runner};
+use elysiactl::sandbox::Settings;
 use support::program::{Moment, World};
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
@@ -16,13 +17,16 @@ fn runner(world: &World) -> Runner {
 }
 
 #[test]
-fn the_example_backs_up_and_restores() {
-    let world = World::with_objects(50);
-    let code = block_on(example::round_trip(
-        &world.sandbox.url(),
-        "Article",
-        world.path(),
-    ));
+fn the_example_backs_up_and_restores_with_a_key_and_grpc() {
+    let world = World::new(Settings {
+        api_key: Some("key".to_owned()),
+        ..Settings::default()
+    });
+    world.store().fill("Article", 50, 4, 1);
+    let mut server = Connection::to(world.sandbox.url());
+    server.api_key = Some("key".to_owned().into());
+    server.grpc_url = Some(world.sandbox.grpc_url());
+    let code = block_on(example::round_trip(server, "Article", world.path()));
     assert_eq!(code.unwrap(), 0);
     world.assert_equal("Article", "ArticleCopy");
 }

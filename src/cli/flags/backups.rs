@@ -121,6 +121,9 @@ pub(crate) struct BackupsCheckArgs {
 /// collection and cluster separately. Archives with only some tenants, without vectors, or with only the schema are
 /// counted separately, too. Only --retire deletes the last complete or last verified archive. An archive that is being
 /// restored or compared always stays.
+///
+/// At the profile's destination, the profile's rules apply too. A flag replaces only the rule of the same name, so
+/// --keep-last 1 can keep more than one archive.
 #[derive(Args, Clone, Debug)]
 #[command(
     after_help = "Example:\n  elysiactl backups prune --keep-daily 7 --keep-monthly 12 --from ./backups --dry-run"

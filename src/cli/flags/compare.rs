@@ -68,14 +68,15 @@ pub(crate) struct DiffArgs {
     after_help = "Example:\n  elysiactl col verify ./backups/Article_full_20260201_103000.json --live"
 )]
 pub(crate) struct VerifyArgs {
-    /// Archives: paths, a glob, @FILE, ids, `latest` or `latest:COLLECTION`; `-` is standard input
-    #[arg(value_name = "FILE", required = true)]
+    /// Archives: paths, a glob, @FILE, ids, `latest` or `latest:COLLECTION`; `-` is standard input [default: the newest
+    /// archive of each collection]
+    #[arg(value_name = "FILE")]
     pub files: Vec<String>,
     /// Find the archives in this folder, or at an address such as s3://BUCKET/FOLDER [default for ids and `latest`: ./backups]
     #[arg(long, value_name = "DEST")]
     pub from: Option<String>,
     /// Also compare the archive with this collection [default: the collection named in the archive]
-    #[arg(long, value_name = "NAME", num_args = 0..=1)]
+    #[arg(long, value_name = "NAME", num_args = 0..=1, requires = "files")]
     pub live: Option<Option<String>>,
     /// Leave inactive tenants out of the comparison; if any are left out, the exit code is 3 instead of 0
     #[arg(long, requires = "live")]
@@ -84,10 +85,10 @@ pub(crate) struct VerifyArgs {
     #[arg(long, value_name = "TIME", value_parser = values::wait_limit, requires = "live")]
     pub retry_for: Option<Duration>,
     /// Write new checksums into an archive that was edited on purpose
-    #[arg(long, conflicts_with = "live")]
+    #[arg(long, conflicts_with = "live", requires = "files")]
     pub reseal: bool,
     /// Copy the intact objects of a damaged or unfinished archive into a new archive in this folder
-    #[arg(long, value_name = "DEST", conflicts_with_all = ["live", "reseal"])]
+    #[arg(long, value_name = "DEST", conflicts_with_all = ["live", "reseal"], requires = "files")]
     pub salvage: Option<PathBuf>,
     #[command(flatten)]
     pub keys: DecryptFlags,

@@ -101,7 +101,7 @@ pub(super) fn hint_for_unknown_flag(command: &str, typed: &str) -> Option<String
             "leave it out; this command always reads the whole archive"
         }
         "--read-data" => {
-            "`elysiactl col verify latest` reads a whole archive, and `elysiactl backups drill` also restores it"
+            "`elysiactl col verify` reads the newest archive of each collection, and `elysiactl backups drill` also restores it"
         }
         _ if typed.starts_with("--keep")
             && has("--keep-last")

@@ -95,6 +95,14 @@ fn collection_row_cells(details: &commands::CollectionDetails, is_json: bool) ->
     ]
 }
 
+fn aliases_cell(details: &commands::CollectionDetails, is_json: bool) -> Value {
+    match &details.aliases {
+        Some(aliases) if is_json => aliases.clone().into(),
+        Some(aliases) if !aliases.is_empty() => aliases.join(", ").into(),
+        _ => Value::Null,
+    }
+}
+
 async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.read_only_session()?;
@@ -102,7 +110,10 @@ async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
         commands::list_collection_details(&session, &connection, &args.names).await?;
     let missing = args.names.iter().find(|pattern| {
         let is_there = |name: &CollectionName| is_meant(pattern, name.as_str());
-        !names.iter().any(is_there)
+        let has_alias = |details: &commands::CollectionDetails| {
+            commands::names_alias(pattern, details.aliases.as_deref())
+        };
+        !names.iter().any(is_there) && !rows.iter().any(has_alias)
     });
     let output = &run.line.output;
     let columns = match (output.json, output.verbose) {
@@ -110,13 +121,21 @@ async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
         (false, 0) => &COLUMNS[..4],
         (false, _) => &COLUMNS[..],
     };
-    let rows: Vec<Vec<Value>> = rows
+    // People see the column only if it has an entry.
+    let mut aliases = rows
         .iter()
-        .map(|it| collection_row_cells(it, output.json)[..columns.len()].to_vec())
-        .collect();
+        .flat_map(|details| details.aliases.iter().flatten());
+    let shows_aliases = output.json || aliases.next().is_some();
+    let heading = [columns, &["aliases"][..usize::from(shows_aliases)]].concat();
+    let cells = |details: &commands::CollectionDetails| {
+        let mut cells = collection_row_cells(details, output.json)[..columns.len()].to_vec();
+        cells.extend(shows_aliases.then(|| aliases_cell(details, output.json)));
+        cells
+    };
+    let rows: Vec<Vec<Value>> = rows.iter().map(cells).collect();
     // A table with only a heading would look like a result.
     if !rows.is_empty() || missing.is_none() {
-        run.print_rows("collection", columns, rows)?;
+        run.print_rows("collection", &heading, rows)?;
     }
     match missing {
         None => Ok(CommandOutcome::default()),
@@ -133,7 +152,7 @@ async fn show(run: &CommandContext, args: &ShowArgs) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
     for name in &args.names {
         let name = CollectionName::parse(name)?;
-        let definition = commands::show_collection(&session, &connection, &name).await?;
+        let definition = commands::show_collection_or_alias(&session, &connection, &name).await?;
         let summary = commands::summarise_schema(&definition)?;
         let definition = definition.value()?;
         run.screen.data_of(

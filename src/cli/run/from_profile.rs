@@ -45,6 +45,8 @@ pub(super) struct ProfileAdditions {
     pub server: Option<String>,
     pub periods: KeptPeriods,
     pub keep_jobs: Option<Duration>,
+    /// Why a backup takes nothing from the table.
+    pub note: Option<String>,
     pub warnings: Vec<String>,
     /// The warnings that `--quiet` does not hide.
     pub loud_warnings: Vec<String>,
@@ -94,6 +96,7 @@ impl ProfileAdditions {
         let is_concerned = match path.as_str() {
             BACKUP_COMMAND => draft.typed_or_environment_value("output").as_deref() != Some("-"),
             STATUS_COMMAND | "jobs prune" => true,
+            "col verify" if draft.positional_arguments().is_empty() => true,
             "col restore" | "col verify" | "col create" => {
                 chooses_archives_by_collection(draft) || has_only_non_file_arguments(draft)
             }
@@ -127,7 +130,13 @@ impl ProfileAdditions {
         if [BACKUP_COMMAND, STATUS_COMMAND].contains(&path.as_str())
             && let Some(why) = server_mismatch_message(draft, &profile, environment)?
         {
-            if is_complete_backup || draft.is_flag_set("from") {
+            if is_complete_backup {
+                self.note = Some(format!(
+                    "{why}, so the profile's backup settings do not apply"
+                ));
+                return Ok(());
+            }
+            if draft.is_flag_set("from") {
                 return Ok(());
             }
             return Err(Error::new(Kind::Usage, why).with_hint(if path == STATUS_COMMAND {

@@ -130,7 +130,8 @@ fn advice_for_job(job: &MeantJob) -> String {
         format!("{subject} is still running; to watch it, run `{watch}`")
     } else {
         let resume = printed::jobs_resume(id);
-        format!("{subject} is unfinished; to continue it, run `{resume}`")
+        let remark = job.loss_remark;
+        format!("{subject} is unfinished{remark}; to continue it, run `{resume}`")
     }
 }
 

@@ -272,6 +272,9 @@ fn print_opening_warnings(
     {
         screen.note(&format!("this is a dry run, because `{variable}` is set"));
     }
+    if let Some(note) = &from_profile.note {
+        screen.note(note);
+    }
     let unknown = suggestions::misspelt_variable_warnings(environment);
     for warning in unknown
         .iter()

@@ -257,9 +257,10 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
         };
         lines.push(match &listed.state {
             Ok(job) => format!(
-                "{}, {} done: `{}`",
+                "{}, {} done{}: `{}`",
                 job_description(job),
                 counted_of(job.tally.accepted, job.total, "object"),
+                RecordedJob::of(job).loss_remark(),
                 PrintedCommand::of(verb, &job.job)
             ),
             Err(error) => format!("job {} cannot be read: {error}", listed.id),
@@ -279,8 +280,9 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
         let id = &it.id;
         let collections = counted(it.collections.len() as u64, "collection");
         lines.push(format!(
-            "run {id}: {} of {collections}: `{}`",
+            "run {id}: {} of {collections}{}: `{}`",
             it.kind,
+            RecordedJob::loss_remark_of_any(it.members(&JobList::for_run(&jobs, id)?)),
             PrintedCommand::of(verb, id)
         ));
         offered.push((verb, id.clone()));
@@ -298,7 +300,8 @@ pub(super) fn list_candidate_jobs_and_fail(run: &CommandContext) -> Result<Comma
 
     let mut hint = match (&offered[..], kind) {
         ([(Verb::ResumeJob, id)], _) => {
-            format!("to continue it, run `{}`", printed::jobs_resume(id))
+            let remark = resumable.first().map_or("", |it| it.loss_remark());
+            format!("to continue it, run `{}`{remark}", printed::jobs_resume(id))
         }
         ([_, ..], _) => "run the command that is listed with the job that you mean".to_owned(),
         ([], None) => format!("run `{}` for a list of all jobs", printed::jobs_ls()),

@@ -125,7 +125,10 @@ impl Earlier {
             || ExactKind::of(identity) == ExactKind::Drill
         {
             let resume = printed::jobs_resume(&self.state.job);
-            format!("run `{resume}` to continue with the settings of the first attempt, or ")
+            let remark = RecordedJob::of(&self.state).loss_remark();
+            format!(
+                "run `{resume}` to continue with the settings of the first attempt{remark}, or "
+            )
         } else {
             "use the archive and the settings of the first attempt, or ".to_owned()
         };
@@ -148,9 +151,10 @@ impl Earlier {
             describe_source_and_target(&self.state.spec.identity),
             why.unwrap_or_default()
         );
+        let remark = RecordedJob::of(&self.state).loss_remark();
         let hint = match (&self.state.reached, &session.reached) {
             (Some(there), Some(here)) if there.url != here.url => format!(
-                "that job belongs to {}, and this command connects to {}; run `{}` or `{}` \
+                "that job belongs to {}, and this command connects to {}; run `{}`{remark} or `{}` \
                  first, or use another --state-dir for each server",
                 there.url,
                 here.url,

@@ -1,10 +1,14 @@
-//! What an archive of version 2.0 shows beyond its entry, and how other programs read it.
+//! What an archive shows beyond its entry, and how other programs read it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::archive::{Archive, FeatureOutline};
+use crate::catalog::{archive_exists, deletion_mark_name};
+use crate::commands::inventory::tenants::left_out_tenant_names;
 use crate::error::Result;
-use crate::storage::{self, hurried};
+use crate::storage::{self, Storage, hurried};
 
 const PARTS: &str = "objects.parquet";
 
@@ -16,12 +20,54 @@ pub(crate) struct Details {
     pub query: Option<String>,
 }
 
-fn open_own_archive(path: &Path) -> Result<Option<Archive>> {
+/// The aliases and the tenants that an archive records.
+pub(crate) struct AliasesAndTenants {
+    pub aliases: Vec<String>,
+    /// Each tenant with the number of its objects; `None` if the backup has left it out.
+    pub tenants: BTreeMap<String, Option<u64>>,
+}
+
+/// The storage that holds the archive at `path`, and the name of the archive in it.
+fn storage_and_name(path: &Path) -> Result<(Arc<dyn Storage>, String)> {
     let storage = storage::open(path.parent().unwrap_or(Path::new("")), &hurried())?;
-    Archive::find_ours(
-        &storage,
-        &path.file_name().unwrap_or_default().to_string_lossy(),
-    )
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    Ok((storage, name.into_owned()))
+}
+
+fn open_own_archive(path: &Path) -> Result<Option<Archive>> {
+    let (storage, name) = storage_and_name(path)?;
+    Archive::find_ours(&storage, &name)
+}
+
+/// True if `path` is certainly what a prune has left of an archive, for a later prune to remove.
+pub(crate) fn is_pruned_archive(path: &Path) -> bool {
+    let look = || -> Result<bool> {
+        let (storage, name) = storage_and_name(path)?;
+        Ok(storage.exists(&deletion_mark_name(&name))? && !archive_exists(&*storage, &name)?)
+    };
+    look().unwrap_or(false)
+}
+
+/// Reads the aliases and the tenants of the archive at `path`. An encrypted archive needs its key.
+pub(crate) fn read_aliases_and_tenants(path: &Path) -> Result<AliasesAndTenants> {
+    let (storage, name) = storage_and_name(path)?;
+    let archive = Archive::open_in(storage, &name)?;
+    let entries = archive
+        .trailer()
+        .into_iter()
+        .flat_map(|it| &it.integrity.tenants);
+    let counts = BTreeMap::from_iter(entries.map(|it| (it.tenant.as_str(), it.count)));
+    let left_out = BTreeSet::from_iter(left_out_tenant_names(&archive));
+    let listed = archive.tenants().iter().map(|it| it.name.as_str());
+    let tenants = listed.chain(left_out.iter().copied()).map(|name| {
+        let count = counts.get(name).copied().unwrap_or(0);
+        (name.to_owned(), (!left_out.contains(name)).then_some(count))
+    });
+    let tenants = tenants.collect();
+    Ok(AliasesAndTenants {
+        aliases: archive.aliases().to_vec(),
+        tenants,
+    })
 }
 
 /// Opens the archive at `path` and returns its outline: the features and files that it shows without a key.

@@ -52,7 +52,9 @@ pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
 pub use choice::latest_archives;
 pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
-pub(crate) use details::{read_archive_details, read_archive_outline};
+pub(crate) use details::{
+    is_pruned_archive, read_aliases_and_tenants, read_archive_details, read_archive_outline,
+};
 pub(super) use freshness::is_within_max_age;
 pub(crate) use freshness::{CheckedCollection, CheckedScope, check_freshness_of_collections};
 pub use freshness::{Freshness, check_fresh};
@@ -60,7 +62,10 @@ pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
 pub use named_archives::{find_archives, find_exactly, show_archive};
-pub(crate) use named_archives::{find_archives_and_stand_ins, find_exactly_with_stand_ins};
+pub(crate) use named_archives::{
+    find_archives_and_stand_ins, find_exactly_with_stand_ins, find_newest_archives,
+    resolve_archived_aliases,
+};
 pub(super) use older_archives::{OlderArchive, next_older_archive, warn_if_shrunk_or_unencrypted};
 pub(super) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};

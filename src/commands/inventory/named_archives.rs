@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use crate::archive::short_name;
 use crate::catalog::{self, Choice, split_collection_from_archive_name};
 use crate::commands::inventory::archived::Archived;
-use crate::commands::inventory::listing::unknown_collection_error;
+use crate::commands::inventory::listing::{no_archives_error, unknown_collection_error};
 use crate::commands::inventory::newer_archives::skipped_newer_archive_warnings;
-use crate::commands::inventory::stand_ins::{OlderCopy, StandIns};
+use crate::commands::inventory::stand_ins::{OlderCopy, StandIns, as_loss_of_last_archive};
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
-use crate::model::{Selector, closest, is_meant};
+use crate::model::{CollectionName, Selector, closest, is_meant};
 
 impl DestinationContents {
     /// Finds the archive that a user names by id, by file name or as `latest`. Warns if `latest` passes over a newer
@@ -188,4 +188,86 @@ pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Arc
     stock.listing.warn_of_unusable_archives(session);
     let found = stock.find_named_archive(session, wanted)?;
     Ok((found.clone(), stock.storage.path(&found.entry.file)))
+}
+
+/// The newest archive of each collection at a destination.
+#[derive(Default)]
+pub(crate) struct NewestArchives {
+    pub paths: Vec<PathBuf>,
+    pub stand_ins: StandIns,
+    /// The collections of which no archive can be taken, each with the reason.
+    pub failures: Vec<(String, Error)>,
+}
+
+/// Finds the archive that `latest:COLLECTION` means for each collection at a destination. Where that word means none,
+/// because no archive is complete or several clusters have the collection, the last archive of each cluster is taken.
+pub(crate) fn find_newest_archives(session: &Session, from: &Path) -> Result<NewestArchives> {
+    let stock = DestinationContents::read_for_choice(session, from)?;
+    stock.listing.warn_of_unusable_archives(session);
+    let mut newest = NewestArchives::default();
+    let choices = catalog::choose_archives_for_each_server(&stock.holdings);
+    for chosen in choices.iter().flat_map(|it| it.collections.values()) {
+        let Some(last) = chosen
+            .archives
+            .last()
+            .map(|at| &stock.holdings.archives[*at])
+        else {
+            continue;
+        };
+        let name = chosen.collection.to_owned();
+        let word = format!("latest:{name}");
+        let entry = match stock.find_and_judge_named_archive(session, &word, &mut newest.stand_ins)
+        {
+            Ok(found) if found.entry.collection == name => &found.entry,
+            // The name has become an alias of another collection.
+            Ok(_) => &last.entry,
+            Err(error)
+                if matches!(error.kind(), Kind::NotFound | Kind::Usage)
+                    && last.could_be_opened() =>
+            {
+                &last.entry
+            }
+            Err(error) => {
+                let names = std::slice::from_ref(&name);
+                let error = as_loss_of_last_archive(session, from, names, error);
+                newest.failures.push((name, error));
+                continue;
+            }
+        };
+        let path = stock.storage.path(&entry.file);
+        if !newest.paths.contains(&path) {
+            newest.paths.push(path);
+        }
+    }
+    if newest.paths.is_empty() && newest.failures.is_empty() {
+        let error = no_archives_error(&*stock.storage);
+        return Err(stock.listing.hint_at_unlisted(&*stock.storage, error));
+    }
+    Ok(newest)
+}
+
+/// Returns the `names`, with the collection in the place of each alias that the archives at a destination record. An
+/// alias by which a backup was made stays, because it selects those archives.
+pub(crate) fn resolve_archived_aliases(
+    session: &Session,
+    from: &Path,
+    names: &[String],
+) -> Result<Vec<String>> {
+    let mut stock = DestinationContents::read(session, from)?;
+    stock.load_aliases_and_references(None, |_| true)?;
+    let choices = catalog::choose_archives_for_each_server(&stock.holdings);
+    let owner = |word: &String| {
+        let name = CollectionName::parse(word).ok()?;
+        let is_label = |it: &Archived| it.entry.alias_used_for_backup() == Some(name.as_str());
+        if stock.listing.archives.iter().any(is_label) {
+            return None;
+        }
+        let mut owners = choices.iter();
+        let owner = owners.find_map(|it| it.collection_by_name_or_alias(name.as_str()))?;
+        Some(owner.collection.to_owned())
+    };
+    let resolved = names
+        .iter()
+        .map(|it| owner(it).unwrap_or_else(|| it.clone()));
+    Ok(resolved.collect())
 }

@@ -17,7 +17,7 @@ use super::settings::JobSettings;
 use crate::catalog::ALIAS_TAG;
 use crate::error::Result;
 use crate::event::Plan;
-use crate::job::{Identity, Member};
+use crate::job::{ConflictPolicy, Identity, Member};
 use crate::journal::State;
 use crate::model::address::Address;
 
@@ -47,6 +47,41 @@ impl<'a> RecordedJob<'a> {
 
     pub fn settings(self) -> JobSettings<'a> {
         JobSettings::of(&self.0.spec.identity)
+    }
+
+    /// The words that follow an offer to continue the job, with a space in front, if it replaces or deletes what a
+    /// collection holds. Empty for any other job.
+    pub fn loss_remark(self) -> &'static str {
+        let identity = &self.0.spec.identity;
+        let overwrites = matches!(
+            identity.conflict,
+            ConflictPolicy::Overwrite | ConflictPolicy::Newer
+        );
+        match self.kind() {
+            ExactKind::Restore if self.settings().replaces() => {
+                " (it replaces objects, and deletes those that the archive lacks)"
+            }
+            ExactKind::Sync => " (it replaces objects, and deletes those that the source lacks)",
+            // A retry only sends what was rejected.
+            ExactKind::Restore | ExactKind::Copy
+                if identity.merge && overwrites && self.settings().retried_job().is_none() =>
+            {
+                " (it replaces objects that differ)"
+            }
+            ExactKind::Clear => " (it deletes objects)",
+            ExactKind::Deletion => " (it deletes the collection)",
+            ExactKind::Backup
+            | ExactKind::Restore
+            | ExactKind::Drill
+            | ExactKind::Repair
+            | ExactKind::Copy => "",
+        }
+    }
+
+    /// The first [`Self::loss_remark`] among the `jobs` of a run.
+    pub fn loss_remark_of_any(jobs: impl Iterator<Item = &'a State>) -> &'static str {
+        let mut remarks = jobs.map(|it| RecordedJob::of(it).loss_remark());
+        remarks.find(|it| !it.is_empty()).unwrap_or_default()
     }
 
     /// The id of the run that the job belongs to.

@@ -42,6 +42,8 @@ pub(crate) struct MeantJob {
     /// The collections that are read by a backup or a clear, or written by a restore or a copy.
     pub collections: Vec<String>,
     pub is_running: bool,
+    /// See [`RecordedJob::loss_remark`].
+    pub loss_remark: &'static str,
 }
 
 impl TypedWords {
@@ -102,6 +104,7 @@ pub(crate) fn by_typed_words(
             kind: read(jobs, state).kind,
             collections: state.collection().split(", ").map(str::to_owned).collect(),
             is_running: listed.is_running,
+            loss_remark: job.loss_remark(),
         })
     };
 
@@ -120,7 +123,9 @@ pub(crate) fn by_typed_words(
             let is_running = run
                 .members(&members)
                 .any(|job| members.get(&job.job).is_some_and(|it| it.is_running));
+            let loss_remark = RecordedJob::loss_remark_of_any(run.members(&members));
             found.push(MeantJob {
+                loss_remark,
                 id: run.id,
                 kind: run.kind,
                 collections: run.collections,

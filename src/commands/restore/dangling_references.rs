@@ -7,28 +7,29 @@ use crate::commands::receiver::{DanglingReferenceFinder, Supplier};
 use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
+use crate::commands::restore::missing_targets::UnlinkedTargets;
 use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::error::Result;
 use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
 
-/// The number of rejected objects of `member` that lack only references to objects which the source did not have
-/// either.
+/// Records in `facts` the number of rejected objects of `member` that lack only references to objects which the source
+/// did not have either, and the shared collections that lack the targets of other references.
 ///
 /// Only a tenant into which all objects of a complete backup were restored shows what the source lacked. A tenant from
 /// a holder does so only for a copy from the same backup, because the source may have got the referred object later.
-pub(super) async fn count_dangling_rejects(
+pub(super) async fn record_lacking_references(
     member: &CollectionRestore<'_>,
     job: &Job,
-    facts: &MemberFacts,
+    facts: &mut MemberFacts,
     group: &[CollectionRestore<'_>],
-) -> Result<u64> {
+) -> Result<()> {
     if job
         .references
         .get(&member.number)
         .is_none_or(|it| it.rejected == 0)
     {
-        return Ok(0);
+        return Ok(());
     }
     let mut whole = BTreeMap::new();
     let referring = backups_of_held_tenants(member);
@@ -56,7 +57,10 @@ pub(super) async fn count_dangling_rejects(
             read.contains(tenant) || !may_exist()
         })
     };
-    count_provably_dangling_rejects(member, facts, &is_whole).await
+    let (dangling, targets) = examine_rejects(member, facts, &is_whole).await?;
+    facts.dangling = dangling;
+    facts.missing_targets = member.save_missing_targets(targets).await?;
+    Ok(())
 }
 
 /// For each tenant that `member` takes from a holder, the backup that has read it: the id of its run, or else the seal
@@ -85,11 +89,23 @@ pub(super) async fn count_provably_dangling_rejects(
     facts: &MemberFacts,
     is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
 ) -> Result<u64> {
+    let (count, _) = examine_rejects(member, facts, is_whole).await?;
+    Ok(count)
+}
+
+/// Compares the rejected objects of `member` with the archive. Returns the count of [`count_provably_dangling_rejects`],
+/// and the targets of the lacking references that may not dangle.
+async fn examine_rejects(
+    member: &CollectionRestore<'_>,
+    facts: &MemberFacts,
+    is_whole: &(dyn Fn(&CollectionName, &Tenant) -> bool + Sync),
+) -> Result<(u64, UnlinkedTargets)> {
+    let mut unlinked = UnlinkedTargets::default();
     let target = &member.target;
     let policy = member.session.context().policy;
     let rejected = member.rejected_keys()?;
     if rejected.is_empty() || !target.definition.has_tenants()? {
-        return Ok(0);
+        return Ok((0, unlinked));
     }
     let source = member.source_of_objects(facts, rejected)?;
     let existing = member
@@ -115,8 +131,9 @@ pub(super) async fn count_provably_dangling_rejects(
                 .objects_lacking_only_dangling_references(&ours, &theirs)
                 .await?
                 .len() as u64;
+            unlinked.add(&ours, &theirs, is_whole);
             drop(in_use);
         }
     }
-    Ok(count)
+    Ok((count, unlinked))
 }

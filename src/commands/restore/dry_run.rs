@@ -26,7 +26,7 @@ pub(super) async fn dry_run(
     let decided = check_and_count_conflicts(session, identity, planned, earlier).await;
     let conflicts = match &decided {
         Ok(Some(conflicts)) => conflicts.describe_counts_for_plan(request.on_conflict),
-        _ => plan::describe_conflicts(planned).to_owned(),
+        _ => plan::describe_continued_job_or_conflicts(planned, identity, earlier),
     };
     let selected = if request.subset.selects_objects() {
         planned.contents.get().map(|it| it.count)

@@ -50,6 +50,9 @@ pub(super) struct MemberFacts {
     /// The number of rejected objects that lack only references to missing objects.
     #[serde(default)]
     pub dangling: u64,
+    /// The collections without tenants that lack objects to which refused references point.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_targets: Vec<String>,
 
     pub aliases: Option<SkippedAliases>,
     #[serde(flatten)]

@@ -25,6 +25,7 @@ pub(super) mod holders;
 mod job_identity;
 mod left_alone;
 mod life_cycle;
+mod missing_targets;
 mod missing_tenants;
 pub(super) mod opening;
 mod options;

@@ -1,10 +1,12 @@
 //! The plan of a restore, as the user sees it.
 
+use crate::commands::earlier::Earlier;
 use crate::commands::live::lookup;
 use crate::commands::restore::report::describe_tenants_backup_omitted;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
-use crate::count::grouped;
+use crate::count::{counted_of, grouped};
 use crate::event::Plan;
+use crate::job::Identity;
 
 /// Builds the plan for one archive, which the user sees before the restore and with each request for confirmation.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {
@@ -15,8 +17,32 @@ pub(super) fn plan(planned: &ArchivePlan) -> Plan {
     plan
 }
 
+/// Like [`describe_conflicts`], but names the `earlier` job if the command with this `identity` continues it. The
+/// collection that this job has created is no conflict.
+pub(super) fn describe_continued_job_or_conflicts(
+    planned: &ArchivePlan,
+    identity: &Identity,
+    earlier: Option<&Earlier>,
+) -> String {
+    let conflicts = describe_conflicts(planned);
+    let continued = earlier.filter(|it| {
+        it.will_be_resumed() && it.state.spec.identity.differences(identity).is_empty()
+    });
+    let Some(Earlier { state, .. }) = continued else {
+        return conflicts.to_owned();
+    };
+    // After a kill, the state may lack the last batches.
+    let done = counted_of(state.tally.accepted, state.total, "object");
+    let job = format!("continues job {}, at least {done} done", state.job);
+    if planned.request.merge {
+        format!("{job}; {conflicts}")
+    } else {
+        job
+    }
+}
+
 /// The text for the plan about possible conflicts with existing objects, as far as they are known without a comparison.
-pub(super) fn describe_conflicts(planned: &ArchivePlan) -> &'static str {
+fn describe_conflicts(planned: &ArchivePlan) -> &'static str {
     let is_merged = planned.target.schema_to_merge_into().is_some();
     if is_merged && !planned.request.restores_objects(&planned.archive) {
         return "none: no objects are restored";

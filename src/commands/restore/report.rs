@@ -48,7 +48,7 @@ impl CollectionRestore<'_> {
                 counted(references.rejected, "object")
             ));
             if tally.rejected == 0 {
-                notes.extend(self.rejection_sentences()?);
+                notes.extend(self.rejection_sentences(facts)?);
             }
             verdict = verdict.max(Verdict::Incomplete);
         }
@@ -88,6 +88,14 @@ impl CollectionRestore<'_> {
             .expired_objects_warning(facts.selected_archive_part()?.expired);
         notes.extend(expired.map(|it| it.text));
         notes.extend(conflicts.describe_for_report());
+        // The pass for references also accepts the objects that it leaves alone.
+        let linked = references
+            .accepted
+            .saturating_sub(tally.rejected + conflicts.kept);
+        if self.request.retry.is_some() && linked > 0 {
+            let objects = counted(linked, "object");
+            notes.push(format!("references are now complete in {objects}"));
+        }
 
         verdict = verdict.max(self.verdict_on_extra_objects(tally, conflicts, facts, notes));
         let has_vectorizer = !facts
@@ -280,7 +288,7 @@ impl CollectionRestore<'_> {
 
         let mut verdict = Verdict::Complete;
         if rejected > 0 {
-            notes.extend(self.rejection_sentences()?);
+            notes.extend(self.rejection_sentences(facts)?);
             verdict = Verdict::Incomplete;
         }
         if accepted + rejected != taken.expected {
@@ -329,13 +337,14 @@ impl CollectionRestore<'_> {
     }
 
     /// One sentence for each reason for which objects of this collection, or their references, were rejected.
-    fn rejection_sentences(&self) -> Result<Vec<String>> {
+    fn rejection_sentences(&self, facts: &MemberFacts) -> Result<Vec<String>> {
         let reasons = rejects::read_grouped_by_reason(&self.target.folder, Some(self.number))?;
         let mut sentences: Vec<String> = reasons.iter().map(|some| some.to_sentence()).collect();
         // `--retry-rejects` is not advised if it would bring deleted objects back.
         let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
         // An object that was kept to prevent a loss would only be rejected again.
         let may_lack_references = sentences.iter().any(|it| !reports_prevented_loss(it));
+        sentences.extend(self.advice_on_missing_targets(&facts.missing_targets));
         let retry = PrintedCommand::of(Verb::RetryRejects, self.target.folder.id());
         if !has_deleted
             && may_lack_references

@@ -17,7 +17,7 @@ use crate::commands::recorded::notes::{
 };
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
-use crate::commands::restore::dangling_references::count_dangling_rejects;
+use crate::commands::restore::dangling_references::record_lacking_references;
 use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::restore::facts::{MemberFacts, RestoreFacts};
 use crate::commands::restore::precheck::selection::is_offloaded;
@@ -528,8 +528,7 @@ impl Supplier for CollectionRestore<'_> {
                     Box::pin(self.make_searchable(job, facts)).await?
                 }
                 Stage::Count => {
-                    facts.dangling =
-                        Box::pin(count_dangling_rejects(self, job, facts, group)).await?;
+                    Box::pin(record_lacking_references(self, job, facts, group)).await?;
                     self.run_last_check(job, facts).await?;
                 }
                 Stage::Verify if self.is_to_be_verified()? => {

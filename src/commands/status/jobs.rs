@@ -119,6 +119,7 @@ impl StateDirFindings {
                     kind.noun(),
                     &[job.collection()],
                     it.is_running,
+                    RecordedJob::of(job).loss_remark(),
                 );
             }
 
@@ -171,7 +172,8 @@ impl StateDirFindings {
                     .next()
                     .map(|it| RecordedJob::of(it).kind().noun().to_owned());
                 let noun = own.unwrap_or_else(|| run.kind.to_string());
-                self.add_unfinished_job_finding(&run.id, &noun, &names, is_running);
+                let remark = RecordedJob::loss_remark_of_any(run.members(listed));
+                self.add_unfinished_job_finding(&run.id, &noun, &names, is_running, remark);
                 reported.insert(run.id.to_string(), is_running);
             }
         }
@@ -186,12 +188,13 @@ impl StateDirFindings {
         noun: &str,
         names: &[&str],
         is_running: bool,
+        loss_remark: &str,
     ) {
         let what = format!("{noun} {id} of {}", join_first_few_names(names));
         let finding = if is_running {
             Finding::good_news("jobs", format!("{what} is running"))
         } else {
-            let message = format!("{what} is unfinished");
+            let message = format!("{what} is unfinished{loss_remark}");
             Finding::problem_of_job("jobs", message, &printed::jobs_resume(&id))
         };
         self.findings.push(finding.with_collections(names));

@@ -382,7 +382,7 @@ fn words_of_other_programs_get_a_hint() {
         ("col ls --port 8080", "--url http://"),
         ("col restore latest --target New", "--name sets"),
         ("col backup Article --incremental", "--differential"),
-        ("backups check --read-data", "`elysiactl col verify latest`"),
+        ("backups check --read-data", "`elysiactl col verify`"),
         ("backups forget", "`elysiactl backups prune --dry-run`"),
         ("col count Article", "`elysiactl col ls`"),
         ("col rename Article New", "`elysiactl col copy "),

@@ -4,6 +4,7 @@ mod accidents;
 mod advice;
 mod brought_files;
 mod files;
+mod first_advice;
 mod first_hour;
 mod meant_jobs;
 mod narrow_terminal;

@@ -96,6 +96,9 @@ fn the_example_refuses_what_it_cannot_restore_before_it_writes() {
     let next = json!({"name": "next", "dataType": ["Chain"]});
     let chain = json!({"class": "Chain", "vectorizer": "none", "properties": [next]});
     source.store().create(&chain).unwrap();
+    let image = json!({"name": "image", "dataType": ["blobHash"]});
+    let photo = json!({"class": "Photo", "vectorizer": "none", "properties": [image]});
+    source.store().create(&photo).unwrap();
     let target = World::new(Settings::default());
     let assert_refused = |archive: &Path, reason: &str| {
         let ended = run_example(&source, archive, &target).exits_with_code(1);
@@ -117,6 +120,7 @@ fn the_example_refuses_what_it_cannot_restore_before_it_writes() {
         ("Shop --format jsonl --skip-inactive", "has skipped"),
         ("Review --format jsonl", "multi-vectors"),
         ("Chain --format jsonl", "refers to itself"),
+        ("Photo --format jsonl", "blobHash"),
     ] {
         let archive = source.run(&format!("col backup {words}")).succeeds().path();
         assert_refused(&archive, reason);
@@ -166,4 +170,18 @@ fn the_example_fails_for_an_existing_collection_and_for_a_refused_object() {
         .fail_object(id, ObjectFault::Refused);
     let ended = run_example(&source, &archive, &target).exits_with_code(1);
     ended.assert_says(&format!("has refused object {id}"));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_example_accepts_an_existing_alias_only_if_it_leads_to_the_collection() {
+    let source = World::with_objects(3);
+    source.store().add_alias("Live", "Article");
+    let archive = source.run(BACKUP).succeeds().path();
+    for (owner, code) in [("Article", 0), ("Other", 1)] {
+        let target = World::new(Settings::default());
+        target.store().add_alias("Live", owner);
+        run_example(&source, &archive, &target).exits_with_code(code);
+        assert_eq!(target.store().aliases()["Live"], owner);
+    }
 }

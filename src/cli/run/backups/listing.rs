@@ -1,6 +1,9 @@
 //! `backups ls` and `backups show`: print the archives at a destination, or the details of one. Neither changes anything.
 
-use serde_json::Value;
+use std::path::Path;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
 
 use super::rows::{HEADING, NUMERIC_COLUMNS, archive_as_json, archive_row_cells, contents_label};
 use super::scope;
@@ -11,10 +14,10 @@ use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::drill::{self, DrillHistory};
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, Archived, run_on_blocking_thread};
-use crate::count::grouped;
+use crate::commands::{self, Archived, Listing, Scope, Session, run_on_blocking_thread};
+use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
-use crate::event::Plan;
+use crate::event::{Plan, Silent};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 
 pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<CommandOutcome> {
@@ -22,13 +25,13 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
     let from = destination(&args.scope.from)?;
     let scope = scope(&args.scope);
     let listing =
-        run_on_blocking_thread(move || commands::list_archives(&session, &from, &scope)).await;
+        run_on_blocking_thread(move || list_by_name_or_alias(session, &from, scope)).await;
 
     let folder = args
         .scope
         .collections
         .iter()
-        .find(|it| std::path::Path::new(it).is_dir());
+        .find(|it| Path::new(it).is_dir());
     let hint = folder.map(|folder| {
         let list = printed::backups_ls().with([Flag::From(folder.clone())]);
         format!("`{folder}` is taken for a collection; for that folder, run `{list}`")
@@ -104,6 +107,21 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
         &NUMERIC_COLUMNS,
     ))?;
     Ok(CommandOutcome::default())
+}
+
+/// Lists the archives in `scope`, whose names may be aliases.
+fn list_by_name_or_alias(mut session: Session, from: &Path, mut scope: Scope) -> Result<Listing> {
+    let error = match commands::list_archives(&session, from, &scope) {
+        Err(error) if error.kind() == Kind::NotFound && !scope.collections.is_empty() => error,
+        listing => return listing,
+    };
+    // The first listing has printed the warnings.
+    session.reporter = Arc::new(Silent);
+    match commands::resolve_archived_aliases(&session, from, &scope.collections) {
+        Ok(names) if names != scope.collections => scope.collections = names,
+        _ => return Err(error),
+    }
+    commands::list_archives(&session, from, &scope)
 }
 
 /// Like [`contents_label`], but describes the whole restore point, and adds the features of the archive.
@@ -226,6 +244,35 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
         plan.field("query", query);
     }
 
+    if run.line.output.verbose > 0 {
+        add_aliases_and_tenants(run, &path, &mut plan).await;
+    }
+
     run.print_plan("backup", &plan)?;
     Ok(CommandOutcome::default())
+}
+
+/// Adds the aliases of the archive at `path`, and a line for each tenant. Warns if they cannot be read, as without a key.
+async fn add_aliases_and_tenants(run: &CommandContext, path: &Path, plan: &mut Plan) {
+    let path = path.to_owned();
+    let found =
+        match run_on_blocking_thread(move || commands::read_aliases_and_tenants(&path)).await {
+            Ok(found) => found,
+            Err(error) => {
+                run.screen
+                    .warn(&format!("aliases and tenants are not listed: {error}"));
+                return;
+            }
+        };
+    if !found.aliases.is_empty() {
+        plan.words("aliases", found.aliases.join(", "));
+    }
+    let mut tenants = Vec::new();
+    for (name, count) in found.tenants {
+        let objects = count.map_or_else(|| "left out".to_owned(), |it| counted(it, "object"));
+        plan.words(format!("tenant {name}"), objects);
+        tenants.push(json!({"name": name, "objects": count}));
+    }
+    plan.member("aliases", found.aliases)
+        .member("tenants", tenants);
 }

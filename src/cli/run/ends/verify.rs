@@ -22,15 +22,73 @@ pub(in crate::cli::run) async fn verify(
     if args.files == ["-"] {
         return run
             .with_stdin_archive(async |file| {
-                verify_all(run, args, &[file], &StandIns::default()).await
+                verify_all(
+                    run,
+                    args,
+                    &[file],
+                    &StandIns::default(),
+                    Outcomes::default(),
+                )
+                .await
             })
             .await;
     }
+    if args.files.is_empty()
+        && let Some(from) = &args.from
+    {
+        return Box::pin(verify_newest(run, args, from)).await;
+    }
     let found = run.find_archives_and_stand_ins(&args.files, args.from.as_deref());
     match found.await {
-        Ok((files, stand_ins)) => verify_all(run, args, &files, &stand_ins).await,
+        Ok((files, stand_ins)) => {
+            let files = without_pruned_archives(run, files).await?;
+            verify_all(run, args, &files, &stand_ins, Outcomes::default()).await
+        }
         Err(error) => Err(Box::pin(explain_failed_search(run, args, error)).await?),
     }
+}
+
+/// Checks the newest archive of each collection at `from`.
+async fn verify_newest(
+    run: &CommandContext,
+    args: &VerifyArgs,
+    from: &str,
+) -> Result<CommandOutcome> {
+    let session = run.session_for_archive_selection()?;
+    let from = destination(from)?;
+    let newest =
+        commands::run_on_blocking_thread(move || commands::find_newest_archives(&session, &from))
+            .await?;
+    let mut all = Outcomes::default();
+    for (collection, error) in newest.failures {
+        all.add_job_result(&*run.screen, &collection, Err::<Outcome, _>(error));
+    }
+    let files = Vec::from_iter(newest.paths.iter().map(|it| it.display().to_string()));
+    verify_all(run, args, &files, &newest.stand_ins, all).await
+}
+
+/// Leaves out of several `files` the remains of pruned archives, which a pattern also matches. If nothing else is left,
+/// all stay, because a check of nothing must not succeed.
+async fn without_pruned_archives(run: &CommandContext, files: Vec<String>) -> Result<Vec<String>> {
+    if files.len() < 2 {
+        return Ok(files);
+    }
+    let (pruned, others): (Vec<String>, Vec<String>) =
+        commands::run_on_blocking_thread(move || {
+            let is_pruned = |file: &String| commands::is_pruned_archive(Path::new(file));
+            Ok(files.into_iter().partition(is_pruned))
+        })
+        .await?;
+    if others.is_empty() {
+        return Ok(pruned);
+    }
+    if !pruned.is_empty() {
+        let archives = counted(pruned.len() as u64, "archive");
+        run.screen.note(&format!(
+            "skipped: {archives} that a prune has marked as deleted"
+        ));
+    }
+    Ok(others)
 }
 
 /// Returns the `error` of the search for the archives, or a failed check if `latest` means one that is lost.
@@ -58,13 +116,14 @@ async fn explain_failed_search(
     .await
 }
 
+/// Checks the `files`, and adds their results to those in `all`.
 async fn verify_all(
     run: &CommandContext,
     args: &VerifyArgs,
     files: &[String],
     stand_ins: &StandIns,
+    mut all: Outcomes,
 ) -> Result<CommandOutcome> {
-    let mut all = Outcomes::default();
     for file in files {
         let outcome = match stand_ins.older_copies.get(Path::new(file)) {
             Some(older) => Err(lost_newest_archive_error(older, file)),
