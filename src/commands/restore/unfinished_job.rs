@@ -4,7 +4,7 @@ use crate::archive::Selection;
 use crate::commands::compare::diff;
 use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::live::identity::read_witnesses_across_tenants;
-use crate::commands::recorded::unfinished;
+use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
 use crate::commands::session::Session;
@@ -115,8 +115,9 @@ impl RestoreOperation<'_> {
         Err(Error::new(Kind::Mismatch, message)
             .with_kept("nothing was changed")
             .with_hint(format!(
-                "to finish it, run `{}`; to take the other archive, first run `{}`",
+                "to finish it, run `{}`{}; to take the other archive, first run `{}`",
                 printed::jobs_resume(&id),
+                RecordedJob::of(&job).loss_remark(),
                 printed::jobs_cancel(&id)
             )))
     }

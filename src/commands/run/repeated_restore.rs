@@ -104,9 +104,10 @@ fn old_job_error(job: &State) -> Error {
         "job {id} is unfinished and restores `{target}`, but was last active over a week ago"
     );
     let hint = format!(
-        "to finish it with the archives of that time, run `{}`; to start over with today's, \
+        "to finish it with the archives of that time, run `{}`{}; to start over with today's, \
          pass --restart in the place of --resume",
-        printed::jobs_resume(id)
+        printed::jobs_resume(id),
+        RecordedJob::of(job).loss_remark()
     );
     Error::new(Kind::Mismatch, message)
         .with_kept("nothing was changed")
