@@ -339,8 +339,12 @@ async fn no_object_of_a_collection_that_expires_goes_to_another_server() {
         // At the right server they go over gRPC, unless it shows none of them.
         fixture.grpc_url = fixture.sandbox.grpc_url();
         let before = fixture.sandbox.count_calls("Batch");
+        let looks_before = fixture.sandbox.count("GET", "/v1/cluster/statistics");
         let back = fixture.restore(&archive, "Again").await.unwrap();
         assert_eq!((back.exit_code, back.tally.accepted), (0, 40), "{back:?}");
         assert_eq!(fixture.sandbox.count_calls("Batch") == before, is_expired);
+        // With either protocol, the uptime is read before the first batch and after each flush.
+        let looks = fixture.sandbox.count("GET", "/v1/cluster/statistics") - looks_before;
+        assert!(looks >= 2, "{looks}");
     }
 }

@@ -79,6 +79,8 @@ impl CollectionSink {
         let mut over_rest = self.encode_selected_for_rest(batch, &all)?;
         over_rest.unreadable = std::mem::take(&mut batch.unreadable);
         over_rest.outages = batch.outages;
+        over_rest.uptime = batch.uptime.take();
+        over_rest.resends = batch.resends;
         *batch = over_rest;
         Ok(())
     }
