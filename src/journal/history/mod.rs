@@ -107,6 +107,7 @@ impl History {
             run.spent.len() <= MAX_STAGES
                 && stages.chain([run.started, run.last]).all(is_time)
                 && run.outages.iter().all(is_outage)
+                && is_count(run.limit_retries)
         };
         is_count(self.dropped_runs)
             && is_count(self.dropped_retries)
@@ -304,7 +305,8 @@ mod tests {
 
     #[test]
     fn a_history_with_impossible_numbers_is_ignored() {
-        let changes: [fn(&mut History); 7] = [
+        let changes: [fn(&mut History); 8] = [
+            |it| it.runs[0].limit_retries = u64::MAX,
             |it| it.dropped_runs = u64::MAX,
             |it| it.runs[0].started = i64::MIN,
             |it| it.runs[0].last = i64::MAX,
