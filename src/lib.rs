@@ -16,7 +16,6 @@ pub mod catalog;
 pub mod cli;
 #[cfg_attr(doc, doc(hidden))]
 pub mod commands;
-mod compat;
 #[cfg_attr(doc, doc(hidden))]
 pub mod count;
 #[cfg_attr(doc, doc(hidden))]

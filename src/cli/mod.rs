@@ -21,6 +21,5 @@ mod spool;
 mod usage;
 mod wrap;
 
-pub use crate::compat::args;
 pub use flags::{CommandLine, Environment, Refusal, command};
 pub use run::run;

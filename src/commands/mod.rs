@@ -26,8 +26,6 @@ mod live;
 mod proof;
 mod receiver;
 pub(crate) mod recorded;
-#[path = "../compat/commands/mod.rs"]
-mod released;
 pub(crate) mod request;
 mod restore;
 pub(crate) mod run;
@@ -90,12 +88,6 @@ pub(crate) use live::tenants::borrowed::find_all_leftovers;
 pub use receiver::Reshape;
 pub use recorded::list_jobs;
 pub use recorded::named::find_job;
-pub use released::{
-    BackupRequest, ClearRequest, CopyAnswer, CopyRequest, RestoreRequest, backup, backup_into,
-    cancel_copy, cancel_job, clear, copy, copy_group, copy_questions, flat_questions,
-    merge_questions, plan_clear, put_in_order, restart_questions, restore, restore_group,
-    resume_copy, resume_job, retry_rejects, vectorize_questions, without_targets,
-};
 pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, group_archives_by_references};

@@ -27,7 +27,6 @@ use std::path::{Path, PathBuf};
 
 use secrecy::SecretString;
 
-pub use crate::compat::profile::hooks;
 pub use key_scope::KeyScope;
 pub use request::{OfJob, Request};
 pub use resolve::resolve;

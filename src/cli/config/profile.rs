@@ -10,7 +10,6 @@ use super::backups::{self, BackupTable, ValueType};
 use super::places::home;
 use crate::cli::flags::keys::EncryptionKeySettings;
 use crate::cli::flags::{Environment, suggestions, values};
-pub use crate::compat::profile::{Profile, read};
 use crate::error::{Error, IoContext, Kind, Result};
 
 const KEYS: [&str; 19] = [

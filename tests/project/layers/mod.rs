@@ -12,9 +12,8 @@ use std::path::{Path, PathBuf};
 use source::{Source, Token};
 
 /// The modules with their layers, as in the table in `ARCHITECTURE.md`.
-const LAYERS: [(&str, u8); 24] = [
+const LAYERS: [(&str, u8); 23] = [
     ("main", 8),
-    ("compat", 8),
     ("cli", 7),
     ("api", 6),
     ("commands", 5),
@@ -72,7 +71,6 @@ fn violations(path: &str, text: &str) -> Vec<String> {
     for (at, Token { text, line }) in source.tokens().iter().enumerate() {
         if let Some((name, home)) = AT_HOME.iter().find(|(name, _)| name == text)
             && !path.starts_with(home)
-            && !(*name == "clap" && path.starts_with("compat/args/"))
             && !source.is_member(at)
         {
             found.push(format!(
@@ -170,7 +168,7 @@ fn every_import_from_a_higher_layer_is_found() {
         ("sandbox/server.rs", "use crate::commands::backup;"),
         ("pipe.rs", "use crate::event::Event;"),
         ("error.rs", "use crate::model::Key;"),
-        ("cli/run/mod.rs", "use crate::compat::args::Cli;"),
+        ("job/mod.rs", "pub use crate::engine::Stop;"),
         ("attic.rs", "use crate::model::Key;"),
         ("commands/backup.rs", "use crate::attic::Key;"),
         (
@@ -194,7 +192,6 @@ fn allowed_imports_pass() {
         ("engine/worker.rs", "use crate::engine::stop;"),
         ("commands/demo.rs", "use crate::sandbox::Sandbox;"),
         ("model.rs", "use crate::error::Error;"),
-        ("cli/mod.rs", "pub use crate::compat::args;"),
         ("main.rs", "fn main() { elysiactl::cli::main() }"),
         ("lib.rs", "pub mod engine; pub use crate::engine::Stop;"),
         (

@@ -74,16 +74,9 @@ impl Source {
         }
     }
 
-    /// Every top-level module that is used, with its line. A `pub use` that keeps an old path of `compat` is no use.
+    /// Every top-level module that is used, with its line.
     pub fn top_modules(&self) -> Vec<(usize, String)> {
-        let mut names = self.names();
-        names.retain(|name| {
-            name.place != Place::Reexport
-                || name
-                    .path
-                    .first()
-                    .is_none_or(|top_module| top_module != "compat")
-        });
+        let names = self.names();
         let mut top_modules: Vec<_> = names.into_iter().filter_map(|it| it.top_module).collect();
         top_modules.dedup();
         top_modules

@@ -25,12 +25,12 @@ fn list(name: &str) -> Vec<String> {
 }
 
 /// A line of a list and the indented lines below it.
-pub struct Section {
-    pub head: String,
-    pub items: Vec<String>,
+struct Section {
+    head: String,
+    items: Vec<String>,
 }
 
-pub fn sections(name: &str) -> Vec<Section> {
+fn sections(name: &str) -> Vec<Section> {
     let mut sections: Vec<Section> = Vec::new();
     for line in list(name) {
         match line.strip_prefix("  ") {
@@ -59,7 +59,7 @@ fn assert_none_is_missing(released: &[String], today: &BTreeSet<String>) {
 }
 
 /// Each way to type a flag of `commands.txt`, such as `--format,-f json jsonl`.
-pub fn spellings(line: &str) -> Vec<String> {
+fn spellings(line: &str) -> Vec<String> {
     let mut words = line.split(' ');
     let names = words.next().unwrap();
     let values: Vec<&str> = words.collect();

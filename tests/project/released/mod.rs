@@ -2,36 +2,12 @@
 
 mod archives;
 mod jobs;
-#[path = "../../released/74c35ea/library.rs"]
-mod library;
 mod lists;
 mod nights;
-mod parsers;
 mod points;
 mod recovery;
 mod stages;
 mod states;
-#[rustfmt::skip]
-#[path = "../../released/f60ddd8b/library.rs"]
-mod later_library;
-#[rustfmt::skip]
-#[path = "../../released/089ecc31/library.rs"]
-mod library_of_089ecc31;
-#[rustfmt::skip]
-#[path = "../../released/1d5e8d88/library.rs"]
-mod library_of_1d5e8d88;
-#[rustfmt::skip]
-#[path = "../../released/23556f45/library.rs"]
-mod library_of_23556f45;
-#[rustfmt::skip]
-#[path = "../../released/5044785b/library.rs"]
-mod library_of_5044785b;
-#[rustfmt::skip]
-#[path = "../../released/9f697fac/library.rs"]
-mod library_of_9f697fac;
-#[rustfmt::skip]
-#[path = "../../released/91d56b5f/library.rs"]
-mod whole_library;
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
