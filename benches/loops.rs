@@ -3,13 +3,16 @@
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use elysiactl::format::{
-    Both, Codec, Digester, Encoder, Framing, LineWriter, Lines, Shape, Vectors,
+use elysiactl::api::Codec;
+use elysiactl::job::{JobKind, Tuning};
+use elysiactl::model::{Definition, ObjectId};
+use elysiactl::testing::format::{
+    Both, Digester, Encoder, Framing, LineWriter, Lines, Shape, Vectors,
 };
-use elysiactl::job::{Conflicts, Cursor, Identity, JobKind, Receipt, Spec, Step, Tuning, Written};
-use elysiactl::journal::{Entry, StateDir, StoreKind};
-use elysiactl::model::{Definition, Key, ObjectId, Times};
-use elysiactl::pipe::{Vector, Visit, Walk};
+use elysiactl::testing::job::{Conflicts, Cursor, Identity, Receipt, Spec, Step, Written};
+use elysiactl::testing::journal::{Entry, StateDir, StoreKind};
+use elysiactl::testing::model::{Key, Times};
+use elysiactl::testing::pipe::{Vector, Visit, Walk};
 
 const OBJECTS: usize = 1_000;
 const DIMENSIONS: usize = 384;

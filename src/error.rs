@@ -423,7 +423,7 @@ impl std::error::Error for Error {
 
 /// A place in a text that the user typed, as the cause of an error. It is shown with a caret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub(crate) struct Place {
     text: String,
     /// The position in characters.
     at: usize,
@@ -459,7 +459,7 @@ impl fmt::Display for Place {
 impl std::error::Error for Place {}
 
 /// Adds the failed operation to an error of the operating system.
-pub trait IoContext<T> {
+pub(crate) trait IoContext<T> {
     /// Converts the error to an [`Error`] whose message is `doing` and the reason of the system.
     fn doing(self, doing: impl FnOnce() -> String) -> Result<T>;
 }

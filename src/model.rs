@@ -1,7 +1,6 @@
 //! The basic types of Weaviate that all modules use: names, ids, keys, definitions and times.
 //!
-//! This module does no I/O. A [`Key`] is ordered by tenant and then by the bytes of the id, which is the order in
-//! which the server lists objects.
+//! This module does no I/O.
 
 mod access;
 pub(crate) mod address;
@@ -12,31 +11,33 @@ mod filter;
 mod fuzz_tests;
 mod ids;
 mod json;
+pub(crate) mod key;
 mod object_id;
 mod older;
 mod property;
 mod reference_graph;
 mod selector;
 mod similar;
-mod tenant;
+pub(crate) mod tenant;
 mod time_to_live;
 
 pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permission, User};
 pub(crate) use address::Address;
-pub use beacon::{Beacon, Renames};
-pub use filter::{Evaluation, Filter};
+pub(crate) use beacon::{Beacon, Renames};
+pub(crate) use filter::{Evaluation, Filter};
 pub use ids::IdSet;
 pub(crate) use json::is_same_setting;
-pub use json::{
+pub(crate) use json::{
     DEPTH_LIMIT, TOO_DEEP, is_too_deep, plain_json_string, set_member, write_json_string,
 };
+pub(crate) use key::{Key, Times};
 pub use object_id::ObjectId;
-pub use older::stored_name;
+pub(crate) use older::stored_name;
 pub use property::{DataType, PropertyType};
 pub(crate) use reference_graph::{Reached, ReferenceGraph, reachable_from};
 pub(crate) use selector::{Selector, is_meant, is_pattern};
-pub use similar::closest;
-pub use tenant::Tenant;
+pub(crate) use similar::closest;
+pub(crate) use tenant::Tenant;
 pub(crate) use time_to_live::{ExpirySettings, HiddenObjects};
 
 use std::collections::BTreeSet;
@@ -46,56 +47,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
-
-/// The tenant and the id of an object. Unique within a collection.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-pub struct Key {
-    /// The tenant, or none.
-    pub tenant: Tenant,
-    /// The id. Different tenants may have objects with the same id.
-    pub id: ObjectId,
-}
-
-impl Key {
-    /// The key of an object without a tenant.
-    pub fn of(id: ObjectId) -> Self {
-        Key {
-            tenant: Tenant::NONE,
-            id,
-        }
-    }
-
-    /// The highest possible key in a tenant. A cursor after this key has passed the whole tenant.
-    pub(crate) fn last_in(tenant: &Tenant) -> Self {
-        Key::of(ObjectId::MAX).in_tenant(tenant)
-    }
-
-    /// The same id in another tenant.
-    pub(crate) fn in_tenant(&self, tenant: &Tenant) -> Self {
-        Key {
-            tenant: tenant.clone(),
-            id: self.id,
-        }
-    }
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.tenant.name() {
-            Some(tenant) => write!(f, "{}/{tenant}", self.id),
-            None => self.id.fmt(f),
-        }
-    }
-}
-
-/// When the server created and last updated the object, in milliseconds since 1970; 0 if an archive does not say.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Times {
-    /// Creation time in Unix milliseconds.
-    pub created: i64,
-    /// Time of the last update in Unix milliseconds.
-    pub updated: i64,
-}
 
 /// The name of a collection as the server writes it, with a capital first letter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -147,12 +98,12 @@ impl fmt::Display for CollectionName {
 }
 
 /// True if `name` matches `pattern`, where `*` stands for any characters and `?` for one. Case matters.
-pub fn matches_glob(pattern: &str, name: &str) -> bool {
+pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
     wildmatch::WildMatch::new(pattern).matches(name)
 }
 
 /// The names that a pattern selects: the name that equals it, or else all names that match it.
-pub fn selected_by<'a>(
+pub(crate) fn selected_by<'a>(
     pattern: &str,
     names: impl Iterator<Item = &'a str> + Clone,
 ) -> Vec<&'a str> {

@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use elysiactl::archive::Format;
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Format};
 
 use crate::table::Table;
 use crate::{Failure, Run, measure};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use elysiactl::error::Result;
-use elysiactl::weaviate::{Client, GrpcMethod};
+use elysiactl::testing::weaviate::{Client, GrpcMethod};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 

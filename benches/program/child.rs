@@ -3,10 +3,8 @@
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use elysiactl::archive::Format;
-use elysiactl::commands::ClearMethod;
-use elysiactl::format::Codec;
-use elysiactl::weaviate::GrpcMethod;
+use elysiactl::api::{ClearMethod, Codec, Format};
+use elysiactl::testing::weaviate::GrpcMethod;
 
 use crate::measure::{report, report_with};
 use crate::{Failure, JSON_LINES, Server, ceiling, ours, references, set, wire};
@@ -61,7 +59,7 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             .await;
         }
         ("verify", []) => {
-            let verdict = async { elysiactl::archive::verify(Path::new(collection)) };
+            let verdict = async { elysiactl::testing::archive::verify(Path::new(collection)) };
             report(async { verdict.await.map(|it| it.object_count) }).await;
         }
         ("backup", [format, workers, how]) => {

@@ -1,8 +1,7 @@
 //! Each layout of an archive by each compression: rate, CPU, memory and bytes on disk.
 
 use crate::data::DataSet;
-use elysiactl::archive::Format;
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Format};
 
 use crate::table::Table;
 use crate::{Failure, Run, Server, set};

@@ -35,11 +35,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
-use elysiactl::archive::Format;
-use elysiactl::format::Codec;
-use elysiactl::model::{CollectionName, Tenant};
+use elysiactl::api::{Codec, Connection, Format};
+use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::weaviate::{Client, Connection, GrpcMethod, Role};
+use elysiactl::testing::model::Tenant;
+use elysiactl::testing::weaviate::{Client, GrpcMethod, Role};
 
 use data::{DataSet, Ids};
 use measure::Measured;
@@ -101,7 +101,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 fn main() -> Result<(), Failure> {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let runtime = elysiactl::engine::threads()?;
+    let runtime = elysiactl::testing::engine::threads()?;
     match words.split_first() {
         Some((first, rest)) if first == "child" => runtime.block_on(child::one(rest)),
         _ => runtime.block_on(all(Args::parse())),

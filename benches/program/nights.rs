@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use elysiactl::weaviate::GrpcMethod;
+use elysiactl::testing::weaviate::GrpcMethod;
 
 use crate::data::DataSet;
 use crate::measure::{self, Measured};

@@ -4,17 +4,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use elysiactl::archive::{Format, Reading};
-use elysiactl::commands::{ClearMethod, Session, Subset, Unfinished};
-use elysiactl::engine::Stop;
+use elysiactl::api::{ClearMethod, Codec, Connection, Format, Reading, Stop, Subset, Unfinished};
 use elysiactl::error::Result;
 use elysiactl::event::Silent;
-use elysiactl::format::Codec;
 use elysiactl::job::{ConflictPolicy, Tuning};
-use elysiactl::journal::{Entry, StateDir, Store, StoreKind};
 use elysiactl::model::CollectionName;
-use elysiactl::retry::Policy;
-use elysiactl::weaviate::Connection;
+use elysiactl::testing::commands::Session;
+use elysiactl::testing::journal::{Entry, StateDir, Store, StoreKind};
+use elysiactl::testing::retry::Policy;
 use support::{BackupRequest, ClearRequest, RestoreRequest, api};
 
 /// A journal that remembers nothing: what checkpoints cost is the difference to it.
@@ -83,7 +80,7 @@ pub async fn backup(
             filter: filter.map(str::to_owned),
             ..Subset::default()
         },
-        inactive: elysiactl::commands::Inactive::Refuse,
+        inactive: elysiactl::api::Inactive::Refuse,
     };
     let outcome = api::backup(session, &request).await?;
     assert_eq!(outcome.exit_code, 0, "{:?}", outcome.notes);
@@ -148,7 +145,7 @@ pub async fn clear(
         delete_schema: false,
         method,
         backup_to: None,
-        inactive: elysiactl::commands::ClearInactive::Refuse,
+        inactive: elysiactl::api::ClearInactive::Refuse,
         tenants: Vec::new(),
         subset: Default::default(),
         with_new: false,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use elysiactl::model::CollectionName;
-use elysiactl::weaviate::GrpcMethod;
+use elysiactl::testing::weaviate::GrpcMethod;
 use serde_json::json;
 use support::object_store::ObjectStore;
 

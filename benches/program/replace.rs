@@ -1,7 +1,7 @@
 //! The server's own restore and `col restore --replace` of one object in a hundred, against a restore into HNSW
 //! and against `col diff`, which reads both sides once.
 
-use elysiactl::weaviate::GrpcMethod;
+use elysiactl::testing::weaviate::GrpcMethod;
 
 use crate::data::{DataSet, Ids};
 use crate::table::Table;

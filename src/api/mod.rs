@@ -51,7 +51,7 @@ pub use crate::job::{ConflictPolicy, JobId, Tuning};
 use crate::journal::StateDir;
 pub use crate::model::CollectionName;
 use crate::sync::Mutex;
-pub use crate::weaviate::Connection;
+pub use crate::weaviate::{Connection, Transport};
 
 /// Plans, runs and resumes requests on one server. Cheap to clone.
 #[derive(Clone)]

@@ -5,7 +5,6 @@
 
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::Result;
-pub use crate::model::matches_glob;
 use crate::model::{is_meant, without_namespace};
 
 /// Names that are always protected.
@@ -40,6 +39,7 @@ pub fn refuse_protected(name: &str, profile: &[String]) -> Result<()> {
 mod tests {
     use super::*;
     use crate::error::Kind;
+    use crate::model::matches_glob;
 
     #[test]
     fn system_names_are_protected_without_any_profile() {

@@ -3,7 +3,7 @@
 
 use elysiactl::model::Definition;
 use elysiactl::sandbox::Settings;
-use elysiactl::weaviate::definitions_match;
+use elysiactl::testing::weaviate::definitions_match;
 use serde_json::{Value, json};
 use support::program::{Exit, Moment, World};
 use uuid::Uuid;

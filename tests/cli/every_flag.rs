@@ -12,8 +12,8 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use elysiactl::commands::state_at_source;
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
+use elysiactl::testing::commands::state_at_source;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use support::program::{World, start};
@@ -324,7 +324,7 @@ const VERBS: [(&str, &[Case]); 4] = [
 
 #[test]
 fn every_flag_has_a_case_or_a_reason() {
-    let mut program = elysiactl::cli::command();
+    let mut program = elysiactl::testing::cli::command();
     program.build();
     let excused: BTreeSet<&str> = NOT_RESUMED
         .iter()

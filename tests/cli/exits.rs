@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use elysiactl::cli::exit::ExitCode;
 use elysiactl::sandbox::{Fault, Rule, Settings, Store, When};
+use elysiactl::testing::cli::ExitCode;
 use rustix::process::Signal;
 use support::program::words::{is_like, named};
 use support::program::{Ended, Moment, World};

@@ -254,7 +254,10 @@ fn every_changed_byte_and_every_cut_of_a_streamed_document_is_noticed() {
         for bytes in [&changed[..], &whole[..at]] {
             std::fs::remove_file(&path).unwrap();
             std::fs::write(&path, bytes).unwrap();
-            assert!(elysiactl::archive::verify(&path).is_err(), "byte {at}");
+            assert!(
+                elysiactl::testing::archive::verify(&path).is_err(),
+                "byte {at}"
+            );
         }
     }
     let edited = String::from_utf8(whole)

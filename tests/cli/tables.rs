@@ -704,12 +704,13 @@ fn the_hash_of_a_parquet_file_is_that_of_its_bytes() {
     let world = world(&COLUMNS);
     let bytes = as_parquet(&ids, &rows);
     write(&world, "a.parquet", &bytes);
-    let reading = elysiactl::archive::Reading {
+    let reading = elysiactl::api::Reading {
         collections: vec![elysiactl::model::CollectionName::parse("T").unwrap()],
         ..Default::default()
     };
     let path = world.path().join("a.parquet");
-    let archive = elysiactl::archive::Archive::open_as_told(&path, &Default::default(), &reading);
+    let archive =
+        elysiactl::testing::archive::Archive::open_as_told(&path, &Default::default(), &reading);
     assert_eq!(
         archive.unwrap().hash(),
         blake3::hash(&bytes).to_hex().as_str()

@@ -12,12 +12,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{self, ClearMethod, Session, verify};
-use elysiactl::format::Codec;
-use elysiactl::model::{CollectionName, Tenant};
+use elysiactl::api::{ClearMethod, Codec, Connection, Format};
+use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::weaviate::{Client, Connection, Role};
+use elysiactl::testing::commands::{self, Session, verify};
+use elysiactl::testing::model::Tenant;
+use elysiactl::testing::weaviate::{Client, Role};
 use support::api::{backup, clear, restore};
 use support::{
     ClearRequest, backup_request, real_server, restore_request, session_for_real_server,
@@ -183,7 +183,7 @@ async fn a_clear_leaves_the_same_definition_and_no_object_by_both_methods() {
             tenants: Vec::new(),
             subset: Default::default(),
             backup_to: None,
-            inactive: elysiactl::commands::ClearInactive::default(),
+            inactive: elysiactl::api::ClearInactive::default(),
             with_new: false,
             block_writes: false,
         };

@@ -4,6 +4,7 @@ mod conformance;
 mod docs;
 mod job_records;
 mod layers;
+mod library;
 mod paths;
 mod printed_commands;
 mod released;

@@ -248,7 +248,7 @@ fn a_collection_without_objects_in_active_tenants_is_backed_up_in_shares() {
     let task = "col backup Article -o b --activate-tenants --checkpoint c --run-id one --partition";
     world.run(&format!("{task} 0/2")).succeeds();
     let archive = world.run(&format!("{task} 1/2")).succeeds().path();
-    let verdict = elysiactl::archive::verify(&world.path().join(archive));
+    let verdict = elysiactl::testing::archive::verify(&world.path().join(archive));
     assert_eq!(verdict.unwrap().object_count, 20);
     assert!(
         world
@@ -453,7 +453,7 @@ fn a_resumed_blocked_backup_is_proven_although_the_count_is_too_high() {
     world.run_killed(&backup, 2, page, Moment::Before);
     let ended = world.run(&backup).succeeds();
     assert!(!ended.stderr.contains("read again"), "{ended:#?}");
-    let verdict = elysiactl::archive::verify(&world.path().join(ended.path()));
+    let verdict = elysiactl::testing::archive::verify(&world.path().join(ended.path()));
     assert_eq!(verdict.unwrap().object_count, 8);
 }
 

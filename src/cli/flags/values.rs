@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use jiff::Timestamp;
 
-use crate::cli::protect::matches_glob;
 use crate::error::{Error, IoContext, Kind, Result};
+use crate::model::matches_glob;
 use crate::storage::read_small_text;
 
 /// Separates a parser's message from its hint.

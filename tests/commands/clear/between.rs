@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use elysiactl::commands::{self, ClearInactive, ClearMethod, Unfinished};
+use elysiactl::api::{ClearInactive, ClearMethod, Connection, Unfinished};
 use elysiactl::error::Kind;
-use elysiactl::journal::Obligation;
 use elysiactl::sandbox::{Activity, Settings, When};
-use elysiactl::weaviate::Connection;
+use elysiactl::testing::commands;
+use elysiactl::testing::journal::Obligation;
 use support::{api, status};
 
 use crate::clear::fixture::{CREATION, ClearFixture, DELETION, NAME, NEXT_SECOND, OBJECTS};
@@ -334,7 +334,7 @@ async fn a_clear_starts_over_if_its_archive_lacks_new_objects() {
     fixture.store().fill(NAME, 50, 8, 9);
     assert_eq!(fixture.kind().await, Kind::Difference);
     assert_eq!(fixture.store().count(NAME), OBJECTS + 50);
-    let is_done = |job: &elysiactl::journal::Listed| job.state.as_ref().unwrap().is_done;
+    let is_done = |job: &elysiactl::testing::journal::Listed| job.state.as_ref().unwrap().is_done;
     assert!(fixture.jobs().iter().all(is_done));
     fixture.store().advance_clock(NEXT_SECOND);
     assert_eq!(fixture.clear().await.unwrap().exit_code, 0);

@@ -2,10 +2,9 @@
 
 use std::net::SocketAddr;
 
-use elysiactl::commands::{ClearInactive, ClearMethod};
+use elysiactl::api::{ClearInactive, ClearMethod, Transport};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Activity, Fault, Settings, Store, When, sample_id};
-use elysiactl::weaviate::Transport;
 use serde_json::json;
 use support::{api, post, status};
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::commands::{ClearMethod, Outcome};
+use elysiactl::api::{ClearMethod, Outcome};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::{Store, sample_definition};
 

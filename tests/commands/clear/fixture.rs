@@ -4,10 +4,11 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use elysiactl::commands::{self, ClearInactive, ClearMethod, Outcome, Session, Unfinished};
+use elysiactl::api::{ClearInactive, ClearMethod, Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
-use elysiactl::journal::{Listed, StateDir, StoreKind};
 use elysiactl::sandbox::{Activity, Sandbox, Settings, Store, When, sample_definition};
+use elysiactl::testing::commands::{self, Session};
+use elysiactl::testing::journal::{Listed, StateDir, StoreKind};
 use serde_json::{Value, json};
 use support::{COLLECTION, ClearRequest, Fixture, api, status};
 

@@ -1,6 +1,6 @@
 //! Clears that delete and re-create the collection.
 
-use elysiactl::commands::{ClearInactive, ClearMethod};
+use elysiactl::api::{ClearInactive, ClearMethod};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Settings, Store, When, sample_definition};
 use serde_json::json;

@@ -1,10 +1,9 @@
 //! Comparisons with archives: of every layout, edited, and written by other programs.
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Change, Difference, reseal};
+use elysiactl::api::{Codec, Format};
 use elysiactl::error::Kind;
-use elysiactl::format::Codec;
 use elysiactl::sandbox::Activity;
+use elysiactl::testing::commands::{Change, Difference, reseal};
 use serde_json::{Value, json};
 use support::api;
 

@@ -3,13 +3,11 @@
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Comparison, DiffRequest, Difference, End, Inactive, Session, diff};
+use elysiactl::api::{Codec, Connection, Format, Inactive};
 use elysiactl::error::Result;
-use elysiactl::format::Codec;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Store};
-use elysiactl::weaviate::Connection;
+use elysiactl::testing::commands::{Comparison, DiffRequest, Difference, End, Session, diff};
 use serde_json::{Value, json};
 use support::Fixture;
 use support::api::backup;

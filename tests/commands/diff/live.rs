@@ -3,10 +3,9 @@
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Comparison, Inactive, Outcome, list_jobs, verify_live};
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Format, Inactive, Outcome};
 use elysiactl::sandbox::{Activity, ObjectFault, RequestInfo, Snapshot};
+use elysiactl::testing::commands::{Comparison, list_jobs, verify_live};
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{backup_request, post, restore_request};

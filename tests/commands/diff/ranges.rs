@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use elysiactl::archive::{Archive, Format};
-use elysiactl::commands::{Comparison, DiffRequest, Difference, diff};
-use elysiactl::model::Key;
+use elysiactl::api::Format;
 use elysiactl::sandbox::{Activity, Store};
+use elysiactl::testing::archive::Archive;
+use elysiactl::testing::commands::{Comparison, DiffRequest, Difference, diff};
+use elysiactl::testing::model::Key;
 use serde_json::{Value, json};
 use support::api::backup;
 use support::backup_request;

@@ -1,9 +1,9 @@
 //! Cross-references: their order and duplicates count, and a group of collections that was renamed together is equal.
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Change, Difference};
-use elysiactl::format::{Codec, Part};
+use elysiactl::api::{Codec, Format};
 use elysiactl::sandbox::Store;
+use elysiactl::testing::commands::{Change, Difference};
+use elysiactl::testing::format::Part;
 use serde_json::{Value, json};
 
 use crate::diff::fixture::*;

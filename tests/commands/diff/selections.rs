@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Comparison, Difference, Inactive, Outcome, list_jobs, verify_live};
+use elysiactl::api::{Codec, Format, Inactive, Outcome};
 use elysiactl::error::{Kind, Result};
-use elysiactl::format::Codec;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Rule, When};
+use elysiactl::testing::commands::{Comparison, Difference, list_jobs, verify_live};
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{RestoreRequest, backup_request, rest, restore_request, unavailable};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Change, Comparison, Difference, End, diff, verify_live};
+use elysiactl::api::{Codec, Format};
 use elysiactl::error::{Kind, Result};
-use elysiactl::format::{Codec, Part};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Store, When};
+use elysiactl::testing::commands::{Change, Comparison, Difference, End, diff, verify_live};
+use elysiactl::testing::format::Part;
 use serde_json::{Value, json};
 
 use crate::diff::fixture::*;

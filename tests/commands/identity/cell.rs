@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use elysiactl::commands::{self, Session, Unfinished};
+use elysiactl::api::{Connection, Unfinished};
 use elysiactl::error::Result;
 use elysiactl::job::JobId;
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Sandbox, Store, When};
-use elysiactl::weaviate::Connection;
+use elysiactl::testing::commands::{self, Session};
 use support::{api, rest};
 
 use crate::identity::world::{Kind, NAME, OBJECTS, Situation, Verb, Way, World};

@@ -1,9 +1,8 @@
 //! Restores that the table does not cover: finished ones that are requested again, and those that have not written
 //! anything yet.
 
-use elysiactl::commands::Unfinished;
+use elysiactl::api::{Connection, Unfinished};
 use elysiactl::sandbox::{Activity, Dumped, Fault, RequestInfo, Rule, Store, When};
-use elysiactl::weaviate::Connection;
 use support::api;
 use support::rest;
 

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use elysiactl::commands::{self, Outcome, Session, Unfinished};
+use elysiactl::api::{Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::RequestInfo;
+use elysiactl::testing::commands::{self, Session};
 use support::api;
 use support::rest;
 

@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use elysiactl::commands::{ClearInactive, ClearMethod, Inactive, Session, Unfinished};
+use elysiactl::api::{ClearInactive, ClearMethod, Connection, Inactive, Unfinished};
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, When, sample_definition,
 };
-use elysiactl::weaviate::Connection;
+use elysiactl::testing::commands::Session;
 use serde_json::json;
 use support::{
     BackupRequest, ClearRequest, CopyRequest, RestoreRequest, backup_request, clear_request,

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::archive::Archive;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
+use elysiactl::testing::archive::Archive;
 use serde_json::json;
 use support::program::{Exit, World};
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use elysiactl::archive::{Contents, Ending, Format, Header, SinkOptions, UnfinishedArchive};
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Format};
 use elysiactl::model::Definition;
-use elysiactl::storage::Local;
+use elysiactl::testing::archive::{Contents, Ending, Header, SinkOptions, UnfinishedArchive};
+use elysiactl::testing::storage::Local;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use support::program::{Exit, World};

@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, RwLock};
 use elysiactl::error::Result;
 use elysiactl::event::{Event, Reporter};
 use elysiactl::job::LaneId;
-use elysiactl::journal::{Entry, Store};
 use elysiactl::sandbox::{Sandbox, Snapshot};
-use elysiactl::storage::{AppendFile, Handle, Storage, Written};
+use elysiactl::testing::journal::{Entry, Store};
+use elysiactl::testing::storage::{AppendFile, Handle, Storage, Written};
 
 /// A batch: the number of its lane and its sequence number there.
 pub type BatchId = (LaneId, u64);

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use elysiactl::commands::ClearMethod;
-use elysiactl::journal::StoreKind;
+use elysiactl::api::ClearMethod;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Dumped, Sandbox, Store, sample_definition};
+use elysiactl::testing::journal::StoreKind;
 
-use elysiactl::weaviate::{Client, Role, Transport};
+use elysiactl::api::Transport;
+use elysiactl::testing::weaviate::{Client, Role};
 
 use crate::crash::camera::sample;
 use crate::crash::pictures::check_batches;

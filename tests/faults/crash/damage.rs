@@ -3,12 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::archive::Format;
-use elysiactl::commands::verify;
+use elysiactl::api::{Codec, Format};
 use elysiactl::error::{Error, Kind};
-use elysiactl::format::Codec;
-use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Dumped, Sandbox};
+use elysiactl::testing::commands::verify;
+use elysiactl::testing::journal::StoreKind;
 use support::sandbox_with;
 
 use crate::crash::camera::Picture;

@@ -8,10 +8,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use elysiactl::archive::Format;
-use elysiactl::format::Codec;
-use elysiactl::journal::StoreKind;
+use elysiactl::api::{Codec, Format};
 use elysiactl::sandbox::{Dumped, Sandbox, sample_id};
+use elysiactl::testing::journal::StoreKind;
 use serde_json::{Value, json};
 
 use crate::crash::camera::sample;

@@ -8,10 +8,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use elysiactl::api::Transport;
 use elysiactl::error::Kind;
-use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Store, When, sample_definition};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::journal::StoreKind;
 use serde_json::{Value, json};
 
 use crate::crash::camera::sample;

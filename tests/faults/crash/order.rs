@@ -6,14 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use elysiactl::archive::Format;
+use elysiactl::api::{Codec, Format, Transport};
 use elysiactl::error::Result;
 use elysiactl::event::{Event, Reporter, Silent};
-use elysiactl::format::Codec;
-use elysiactl::job::{LaneId, Step};
-use elysiactl::journal::{Entry, Store, StoreKind};
-use elysiactl::storage::{Call, Hooked};
-use elysiactl::weaviate::Transport;
+use elysiactl::job::LaneId;
+use elysiactl::testing::job::Step;
+use elysiactl::testing::journal::{Entry, Store, StoreKind};
+use elysiactl::testing::storage::{Call, Hooked};
 use support::api::{backup, restore};
 use support::sandbox_with;
 
@@ -53,7 +52,7 @@ fn watching(
     scene: &Scene,
     reporter: Arc<dyn Reporter>,
     watch: impl Fn(&[Entry]) + Send + Sync + 'static,
-) -> (elysiactl::commands::Session, Arc<AtomicBool>) {
+) -> (elysiactl::testing::commands::Session, Arc<AtomicBool>) {
     let mut session = scene.session(reporter);
     let is_closed = Arc::new(AtomicBool::new(false));
     let watch: Arc<Watch> = Arc::new(watch);

@@ -8,12 +8,11 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Outcome, list_jobs, verify};
-use elysiactl::format::{Codec, Digest};
-use elysiactl::journal::StoreKind;
+use elysiactl::api::{Codec, Format, Outcome, Transport};
 use elysiactl::sandbox::{Dumped, ObjectFault, Sandbox, sample_id};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::commands::{list_jobs, verify};
+use elysiactl::testing::format::Digest;
+use elysiactl::testing::journal::StoreKind;
 use support::api::restore;
 use support::{sandbox_with, session};
 
@@ -260,7 +259,8 @@ fn check_rejects(scene: &Scene, end: &End, moment: &str) {
 impl Picture {
     /// True if the summary of the job says that it is finished. Another backup then starts a new job.
     fn is_done(&self) -> bool {
-        let state = elysiactl::journal::StateDir::open(&self.folder.join("state")).unwrap();
+        let state =
+            elysiactl::testing::journal::StateDir::open(&self.folder.join("state")).unwrap();
         let jobs = list_jobs(&state).unwrap();
         jobs.iter()
             .any(|job| job.state.as_ref().is_ok_and(|state| state.is_done))

@@ -2,8 +2,8 @@
 //! alias never leads to a part of them.
 
 use elysiactl::api::{CollectionName, RestoreOptions};
-use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Activity, Store, sample_definition};
+use elysiactl::testing::journal::StoreKind;
 use serde_json::json;
 
 use crate::crash::camera::sample;

@@ -4,17 +4,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::api::RestoreOptions;
-use elysiactl::archive::Format;
-use elysiactl::commands::{self, BlockWrites, ClearMethod, Outcome, Session};
+use elysiactl::api::{
+    BlockWrites, ClearMethod, Codec, Connection, Format, Outcome, RestoreOptions, Transport,
+};
 use elysiactl::error::Result;
 use elysiactl::event::{Event, Reporter, Silent};
-use elysiactl::format::Codec;
 use elysiactl::job::{Tally, Tuning};
-use elysiactl::journal::{Listed, StateDir, StoreKind};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings, Snapshot, Store};
-use elysiactl::weaviate::{Connection, Transport};
+use elysiactl::testing::commands::{self, Session};
+use elysiactl::testing::journal::{Listed, StateDir, StoreKind};
 use support::api;
 use support::program::is_lasting;
 use support::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};

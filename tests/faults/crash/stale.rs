@@ -5,14 +5,13 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
-use elysiactl::archive::{Archive, Format};
-use elysiactl::commands::{Outcome, Unfinished, verify};
+use elysiactl::api::{Codec, Format, Outcome, Transport, Unfinished};
 use elysiactl::error::{Error, Kind, Result};
 use elysiactl::event::{Event, Reporter, Silent};
-use elysiactl::format::Codec;
-use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{Sandbox, sample_id};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::archive::Archive;
+use elysiactl::testing::commands::verify;
+use elysiactl::testing::journal::StoreKind;
 use support::api::{backup, restore};
 use support::sandbox_with;
 
@@ -347,7 +346,7 @@ async fn a_destination_is_recognised_in_any_form() {
     assert_eq!(scene.jobs().len(), 1, "the job was not found again");
 }
 
-struct StopAtFirst(elysiactl::engine::Stop);
+struct StopAtFirst(elysiactl::api::Stop);
 
 impl Reporter for StopAtFirst {
     fn event(&self, event: &Event<'_>) {

@@ -3,9 +3,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use elysiactl::commands::{Outcome, Session};
+use elysiactl::api::Outcome;
 use elysiactl::error::{Kind, Result};
 use elysiactl::event::{Event, Reporter};
+use elysiactl::testing::commands::Session;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use support::api::backup;

@@ -7,8 +7,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, Store, When, sample_definition};
+use elysiactl::testing::journal::StateDir;
 use serde_json::{Value, json};
 use support::program::{Ended, Exit, Moment, World};
 use support::sample;

@@ -1,8 +1,8 @@
 //! Interrupts `--verify`. The job remains, and the next run repeats the comparison without moving objects again.
 
-use elysiactl::job::{Facts, Step};
-use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Fault, RequestInfo, Rule, Settings, When, sample_definition};
+use elysiactl::testing::job::{Facts, Step};
+use elysiactl::testing::journal::StateDir;
 use rustix::process::Signal;
 use serde_json::json;
 use support::program::{Ended, Exit, Moment, World};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use elysiactl::api::Transport;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, ObjectFault, When};
-use elysiactl::weaviate::Transport;
 use support::Fixture;
 
 use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, sample};

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use elysiactl::commands::{self, ClearMethod, DiffRequest, End, Outcome, Unfinished};
+use elysiactl::api::{ClearMethod, Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Settings, When, sample_definition};
+use elysiactl::testing::commands::{self, DiffRequest, End};
 use serde_json::json;
 use support::{ClearRequest, Fixture, api, clear_request, post};
 

@@ -1,8 +1,8 @@
 //! The requests that the tests disturb, and a collection that causes every kind of request.
 
+use elysiactl::api::Transport;
 use elysiactl::error::Error;
 use elysiactl::sandbox::{Activity, sample_id};
-use elysiactl::weaviate::Transport;
 use support::{COLLECTION, Fixture};
 use uuid::Uuid;
 

@@ -1,8 +1,9 @@
 //! How many connections gRPC uses.
 
 use bytes::Bytes;
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Fault, When};
-use elysiactl::weaviate::{Client, GrpcMethod, Role, Transport};
+use elysiactl::testing::weaviate::{Client, GrpcMethod, Role};
 use futures_util::future::try_join_all;
 use support::Fixture;
 

@@ -1,6 +1,6 @@
 //! A link that never carries a request of the usual size.
 
-use elysiactl::weaviate::Transport;
+use elysiactl::api::Transport;
 use support::{Fixture, api};
 
 use crate::network::calls::CALLS;

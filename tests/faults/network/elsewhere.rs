@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use elysiactl::commands::{ClearMethod, Inactive, Outcome, verify};
+use elysiactl::api::{ClearMethod, Inactive, Outcome, Transport};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::{Activity, Dumped, Sandbox, Settings, Store, sample_definition};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::commands::verify;
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{ClearRequest, Fixture, clear_request, post};

@@ -4,9 +4,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use elysiactl::api::Connection;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Settings, UsageLimits, When, sample_definition};
-use elysiactl::weaviate::{Client, Connection, Role};
+use elysiactl::testing::weaviate::{Client, Role};
 use serde_json::json;
 use support::api::restore;
 use support::{Fixture, status};

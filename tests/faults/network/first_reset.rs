@@ -1,7 +1,7 @@
 //! A connection that breaks at the first call of gRPC.
 
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Fault, When};
-use elysiactl::weaviate::Transport;
 use support::Fixture;
 
 use crate::network::calls::{CALLS, PAGES, SEARCHES};

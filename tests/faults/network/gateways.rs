@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use elysiactl::archive::Archive;
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::archive::Archive;
 use support::Fixture;
 
 const OBJECTS: usize = 120;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use bytes::Bytes;
+use elysiactl::api::Transport;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, ObjectFault, Settings, When};
-use elysiactl::weaviate::Transport;
 use support::{Fixture, api, status};
 use uuid::Uuid;
 

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use elysiactl::api::Connection;
 use elysiactl::error::{Error, Kind};
-use elysiactl::model::{Key, ObjectId};
+use elysiactl::model::ObjectId;
 use elysiactl::sandbox::{RequestInfo, Store, When, sample_definition};
-use elysiactl::weaviate::{Client, Connection, Role};
+use elysiactl::testing::model::Key;
+use elysiactl::testing::weaviate::{Client, Role};
 use serde_json::json;
 use support::{Fixture, status};
 

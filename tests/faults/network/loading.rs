@@ -2,9 +2,8 @@
 
 use axum::body::Body;
 use axum::http::Response;
-use elysiactl::commands::ClearMethod;
+use elysiactl::api::{ClearMethod, Transport};
 use elysiactl::sandbox::{Fault, Rule, When};
-use elysiactl::weaviate::Transport;
 use support::api::clear_after;
 use support::{Fixture, clear_request, status};
 

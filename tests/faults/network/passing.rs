@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Fault, When};
-use elysiactl::weaviate::Transport;
 use support::{Fixture, sample, status};
 
 use crate::network::calls::{BATCHES, CALLS, PAGES, SEARCHES, shown};

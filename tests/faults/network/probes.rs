@@ -1,8 +1,10 @@
 //! What a job reads before it starts.
 
-use elysiactl::model::{CollectionName, Tenant};
+use elysiactl::api::Transport;
+use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Fault, Object, When};
-use elysiactl::weaviate::{Client, Role, Transport};
+use elysiactl::testing::model::Tenant;
+use elysiactl::testing::weaviate::{Client, Role};
 use support::Fixture;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

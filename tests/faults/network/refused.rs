@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Fault, ObjectFault, When};
-use elysiactl::weaviate::Transport;
 use serde_json::{Value, json};
 use support::{Fixture, status};
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use elysiactl::api::Transport;
 use elysiactl::error::Kind;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, When};
-use elysiactl::weaviate::{Client, Role, ShardStatus, Transport};
+use elysiactl::testing::weaviate::{Client, Role, ShardStatus};
 use support::api::clear;
 use support::{Fixture, clear_request};
 
@@ -139,7 +140,7 @@ async fn a_clear_by_id_that_times_out_deletes_in_parts_even_after_a_resume() {
         let fixture = slow(200, 90).await;
         fixture.fault(DELETIONS, When::Always, Fault::Overload(MOST));
         let mut request = clear_request(&fixture.connection(), "Article");
-        request.method = elysiactl::commands::ClearMethod::ById;
+        request.method = elysiactl::api::ClearMethod::ById;
         let run = async |patience: Duration| {
             let mut session = fixture.session("clear");
             session.policy.patience = Some(patience);

@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use elysiactl::archive::Archive;
-use elysiactl::commands::verify;
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Store, When};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::archive::Archive;
+use elysiactl::testing::commands::verify;
 use support::api::{backup, restore};
 use support::{Fixture, status};
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use elysiactl::api::Transport;
 use elysiactl::sandbox::{Activity, Fault, When};
-use elysiactl::weaviate::Transport;
 use support::{Fixture, status};
 
 use crate::network::calls::{BATCHES, PAGES, with_everything};

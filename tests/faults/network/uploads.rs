@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use elysiactl::weaviate::{Client, Connection, GrpcMethod, Role};
+use elysiactl::api::Connection;
+use elysiactl::testing::weaviate::{Client, GrpcMethod, Role};
 use futures_util::StreamExt as _;
 
 use crate::network::middleman::{bytes, framed};

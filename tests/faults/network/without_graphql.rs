@@ -2,12 +2,10 @@
 
 use std::path::Path;
 
-use elysiactl::commands::{
-    ClearInactive, ClearMethod, DiffRequest, End, Inactive, diff, list_collections, verify_live,
-};
+use elysiactl::api::{ClearInactive, ClearMethod, Inactive, Transport};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
-use elysiactl::weaviate::Transport;
+use elysiactl::testing::commands::{DiffRequest, End, diff, list_collections, verify_live};
 use serde_json::json;
 use support::api::{backup, restore};
 use support::{ClearRequest, Fixture, clear_request, status};

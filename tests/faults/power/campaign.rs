@@ -1,7 +1,7 @@
 //! Seeded power cuts and disk faults, each followed by what an operator would do.
 #![allow(clippy::print_stdout, reason = "the number of states is the result")]
 
-use elysiactl::journal::StateDir;
+use elysiactl::testing::journal::StateDir;
 use fastrand::Rng;
 use support::program::Ended;
 use support::sample;

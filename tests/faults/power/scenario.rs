@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use elysiactl::archive;
-use elysiactl::commands::list_jobs;
-use elysiactl::format::Digest;
-use elysiactl::journal::StateDir;
 use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition};
+use elysiactl::testing::archive;
+use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::format::Digest;
+use elysiactl::testing::journal::StateDir;
 use serde_json::{Value, json};
 use support::program::{Ended, World};
 

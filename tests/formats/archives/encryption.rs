@@ -2,8 +2,8 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use elysiactl::archive::Archive;
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition};
+use elysiactl::testing::archive::Archive;
 use serde_json::json;
 use support::program::World;
 
@@ -329,8 +329,8 @@ fn no_changed_byte_of_a_base_or_a_differential_is_accepted_without_a_key() {
         world.store().put(ARTICLE, &all[1].tenant, all[1].id, None);
         let differential = world.run(&format!("{NIGHT} {flags}")).succeeds().path();
         assert!(name_of(&differential).contains("_diff_"));
-        let storage: std::sync::Arc<dyn elysiactl::storage::Storage> =
-            std::sync::Arc::new(elysiactl::storage::Local::at(world.at("b")));
+        let storage: std::sync::Arc<dyn elysiactl::testing::storage::Storage> =
+            std::sync::Arc::new(elysiactl::testing::storage::Local::at(world.at("b")));
         for archive in [base, differential].map(|it| world.path().join(it)) {
             let is_accepted = || {
                 let found = Archive::find_ours(&storage, &name_of(&archive));

@@ -6,8 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::archive::Format;
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Format};
 use elysiactl::sandbox::{Sandbox, Settings};
 use serde_json::{Value, json};
 use support::api::{backup, restore};

@@ -1,10 +1,10 @@
 //! Restores with a changed definition, and definitions with settings that the target does not know.
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{Outcome, Reshape, list_jobs};
+use elysiactl::api::{Format, Outcome, Reshape};
 use elysiactl::error::{Error, Kind};
 use elysiactl::model::Definition;
 use elysiactl::sandbox::{Sandbox, Settings};
+use elysiactl::testing::commands::list_jobs;
 use serde_json::{Value, json};
 use support::api::{backup, restore, resume_job};
 use support::{

@@ -3,8 +3,8 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use elysiactl::commands::list_jobs;
 use elysiactl::sandbox::Sandbox;
+use elysiactl::testing::commands::list_jobs;
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{backup_request, rest, restore_request, sandbox_with, session};
@@ -217,7 +217,7 @@ async fn an_object_nested_60_000_levels_deep_is_rejected_and_the_others_are_rest
     for (kind, deep) in [("Objects", members), ("Lists", lists), ("Both", listed)] {
         let path = folder.path().join(format!("{kind}.json"));
         std::fs::write(&path, document.replace("\"@\"", &deep)).unwrap();
-        let verdict = elysiactl::archive::verify(&path).unwrap();
+        let verdict = elysiactl::testing::archive::verify(&path).unwrap();
         assert_eq!(verdict.object_count, 230);
         for (way, server) in [("Grpc", sandbox.connection()), ("Rest", rest(&sandbox))] {
             let name = format!("{kind}{way}");
@@ -256,7 +256,7 @@ async fn restored_changed(
     sandbox: &Sandbox,
     folder: &Path,
     change: impl Fn(usize, &mut Value),
-) -> elysiactl::error::Result<elysiactl::commands::Outcome> {
+) -> elysiactl::error::Result<elysiactl::api::Outcome> {
     let (schema, mut objects) = parts(sandbox);
     let numbered = objects.iter_mut().enumerate();
     numbered.for_each(|(number, object)| change(number, object));

@@ -1,10 +1,9 @@
 //! Every kind of collection in every layout: the restored copy is equal in every value and every bit of every vector.
 
-use elysiactl::archive::Format;
-use elysiactl::commands::verify;
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Connection, Format, Transport};
 use elysiactl::sandbox::{Activity, Sandbox, Settings, sample_definition};
-use elysiactl::weaviate::{Client, Connection, Role, Transport};
+use elysiactl::testing::commands::verify;
+use elysiactl::testing::weaviate::{Client, Role};
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{backup_request, folder_and_session, post, restore_request};

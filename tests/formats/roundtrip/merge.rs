@@ -4,9 +4,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use elysiactl::commands::{Outcome, Session, list_jobs};
+use elysiactl::api::Outcome;
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Settings, When};
+use elysiactl::testing::commands::{Session, list_jobs};
 use serde_json::{Value, json};
 use support::api::{self, restore};
 use support::{folder_and_session, rest, restore_request, unavailable};
@@ -56,10 +57,7 @@ impl Scene {
         self.merge_over(&self.sandbox.connection()).await
     }
 
-    async fn merge_over(
-        &self,
-        connection: &elysiactl::weaviate::Connection,
-    ) -> Result<Outcome, Error> {
+    async fn merge_over(&self, connection: &elysiactl::api::Connection) -> Result<Outcome, Error> {
         let mut request = restore_request(connection, &self.document, None);
         request.merge = true;
         request.force_schema = self.force;
@@ -326,7 +324,7 @@ async fn waiting_lanes_send_nothing_if_the_first_batch_is_rejected() {
     alone.tuning.workers = Some(1);
     let mut saved =
         support::backup_request(&source.connection(), "Article", &folder.path().join("out"));
-    saved.format = elysiactl::archive::Format::Jsonl;
+    saved.format = elysiactl::api::Format::Jsonl;
     let saved = api::backup(&alone, &saved).await.unwrap();
     let mut definition = source.store().definition("Article").unwrap();
     definition["class"] = json!("Other");

@@ -12,14 +12,14 @@ mod vectors;
 
 use std::sync::Arc;
 
-use elysiactl::archive::Format;
-use elysiactl::commands::verify;
-use elysiactl::format::Codec;
-use elysiactl::job::{Bounds, Cursor, Lane};
-use elysiactl::model::{CollectionName, Key, ObjectId, Tenant};
-use elysiactl::pipe::{Budget, Source};
+use elysiactl::api::{Codec, Connection, Format};
+use elysiactl::model::{CollectionName, ObjectId};
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::weaviate::{Client, CollectionSource, Connection, ReadPlan, Role};
+use elysiactl::testing::commands::verify;
+use elysiactl::testing::job::{Bounds, Cursor, Lane};
+use elysiactl::testing::model::{Key, Tenant};
+use elysiactl::testing::pipe::{Budget, Source};
+use elysiactl::testing::weaviate::{Client, CollectionSource, ReadPlan, Role};
 use support::api::{backup, restore};
 use support::{backup_request, folder_and_session, restore_request, sandbox_with, session};
 

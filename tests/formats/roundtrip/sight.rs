@@ -1,12 +1,13 @@
 //! Keys that may not see every tenant: the server's lists omit the others silently, and no job may take such a list for
 //! complete.
 
-use elysiactl::commands::{self, ClearMethod, DiffRequest, End, Session, diff, verify_live};
+use elysiactl::api::ClearMethod;
 use elysiactl::error::{Error, Kind};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, UsageLimits, When, sample_definition,
 };
+use elysiactl::testing::commands::{self, DiffRequest, End, Session, diff, verify_live};
 use serde_json::json;
 use support::api::{self, backup, restore};
 use support::{backup_request, clear_request, folder_and_session, rest, restore_request};

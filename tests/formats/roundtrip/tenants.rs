@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use elysiactl::commands::{Inactive, Session, list_jobs};
+use elysiactl::api::Inactive;
 use elysiactl::error::Kind;
-use elysiactl::job::{Bounds, Lane};
-use elysiactl::model::{CollectionName, Tenant};
-use elysiactl::pipe::{Budget, Source as _};
+use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Sandbox, Settings, When};
-use elysiactl::weaviate::{Client, CollectionSource, ReadPlan, Role};
+use elysiactl::testing::commands::{Session, list_jobs};
+use elysiactl::testing::job::{Bounds, Lane};
+use elysiactl::testing::model::Tenant;
+use elysiactl::testing::pipe::{Budget, Source as _};
+use elysiactl::testing::weaviate::{Client, CollectionSource, ReadPlan, Role};
 use serde_json::{Value, json};
 use support::api::{backup, cancel_job, restore};
 use support::{
@@ -182,7 +184,7 @@ async fn tenants_that_a_failed_backup_left_active_are_deactivated_when_it_is_res
         "{saved:?}"
     );
     assert_eq!(sandbox.store().tenants("Kind"), before);
-    let archive = elysiactl::archive::Archive::open(&saved.archive.unwrap()).unwrap();
+    let archive = elysiactl::testing::archive::Archive::open(&saved.archive.unwrap()).unwrap();
     let cold = archive
         .tenants()
         .iter()

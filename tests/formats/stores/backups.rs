@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use elysiactl::archive::{Contents, Ending, Format, Header, SinkOptions, UnfinishedArchive};
-use elysiactl::format::Codec;
+use elysiactl::api::{Codec, Format};
 use elysiactl::model::Definition;
 use elysiactl::sandbox::{Fault, Rule, When};
-use elysiactl::storage::Local;
+use elysiactl::testing::archive::{Contents, Ending, Header, SinkOptions, UnfinishedArchive};
+use elysiactl::testing::storage::Local;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use support::program::Exit;

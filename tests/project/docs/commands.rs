@@ -120,7 +120,7 @@ fn section(path: &str, command: &Command, rows: &[Row], shared: &[Row]) -> Strin
 
 #[test]
 fn the_reference_of_the_commands_is_current() {
-    let mut program = elysiactl::cli::command();
+    let mut program = elysiactl::testing::cli::command();
     program.build();
     let leaves = leaves(&program, "");
     let jobs = leaves.iter().filter(|(path, _)| JOBS.contains(&&**path));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use elysiactl::cli::{self, CommandLine, Environment, Refusal};
+use elysiactl::testing::cli::{self, CommandLine, Environment, Refusal};
 
 use crate::docs::pages;
 

@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 use source::{Source, Token};
 
 /// The modules with their layers, as in the table in `ARCHITECTURE.md`.
-const LAYERS: [(&str, u8); 23] = [
+const LAYERS: [(&str, u8); 24] = [
     ("main", 8),
+    ("testing", 8),
     ("cli", 7),
     ("api", 6),
     ("commands", 5),
@@ -89,7 +90,11 @@ fn violations(path: &str, text: &str) -> Vec<String> {
 }
 
 fn climbs(from: &str, to: &str) -> Option<String> {
-    if from == "lib" || from == to || SIDEWAYS.contains(&(from, to)) {
+    if from == "lib"
+        || (from, to) == ("main", "run")
+        || from == to
+        || SIDEWAYS.contains(&(from, to))
+    {
         return None;
     }
     match (layer(from), layer(to)) {
@@ -192,7 +197,7 @@ fn allowed_imports_pass() {
         ("engine/worker.rs", "use crate::engine::stop;"),
         ("commands/demo.rs", "use crate::sandbox::Sandbox;"),
         ("model.rs", "use crate::error::Error;"),
-        ("main.rs", "fn main() { elysiactl::cli::main() }"),
+        ("main.rs", "fn main() { elysiactl::run() }"),
         ("lib.rs", "pub mod engine; pub use crate::engine::Stop;"),
         (
             "retry.rs",

@@ -1,7 +1,7 @@
 //! Archives and catalogues of each release are opened whole.
 
-use elysiactl::catalog;
-use elysiactl::storage::Local;
+use elysiactl::testing::catalog;
+use elysiactl::testing::storage::Local;
 
 use crate::released::{copy_folder, entries, id, released, server};
 

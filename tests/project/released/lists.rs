@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use elysiactl::cli::exit::ExitCode;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Rule, When};
+use elysiactl::testing::cli::ExitCode;
 use serde_json::Value;
 use support::program::{World, schema, start};
 

@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::weaviate::Connection;
+use elysiactl::api::Connection;
 
 use super::month::play;
 use super::vault::entries;

@@ -21,7 +21,7 @@ mod vault;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use elysiactl::weaviate::Connection;
+use elysiactl::api::Connection;
 use support::sample;
 
 use crate::seeds::seeds;

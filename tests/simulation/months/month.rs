@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use elysiactl::api::Connection;
 use elysiactl::sandbox::Activity;
-use elysiactl::weaviate::Connection;
 use support::program::Ended;
 
 use super::judge::{Finding, Judged, Loss, require};

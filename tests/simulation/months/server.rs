@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use elysiactl::api::Connection;
 use elysiactl::sandbox::{Activity, Store};
-use elysiactl::weaviate::Connection;
 use serde_json::{Value, json};
 use uuid::Uuid;
 

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use elysiactl::api::Connection;
 use elysiactl::sandbox::Settings;
-use elysiactl::weaviate::Connection;
 use rustix::process::Signal;
 use support::program::{Ended, World, start};
 

@@ -25,8 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 
+use elysiactl::api::Connection;
 use elysiactl::sandbox::Settings;
-use elysiactl::weaviate::Connection;
 use support::program::World;
 use support::sample;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use elysiactl::weaviate::Connection;
+use elysiactl::api::Connection;
 use support::program::{Ended, World, start};
 
 use super::draw::{Draw, Policy, Recovery, Verb};

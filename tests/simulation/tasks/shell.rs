@@ -3,10 +3,10 @@
 use std::process::Command;
 use std::sync::Arc;
 
-use elysiactl::commands::list_jobs;
-use elysiactl::journal::{State, StateDir};
+use elysiactl::api::Connection;
 use elysiactl::sandbox::Store;
-use elysiactl::weaviate::Connection;
+use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::journal::{State, StateDir};
 use support::program::{Ended, World, start};
 
 use super::clone::ServerClone;

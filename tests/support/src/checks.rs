@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use elysiactl::commands::{Outcome, verify};
+use elysiactl::api::Outcome;
 use elysiactl::sandbox::Store;
+use elysiactl::testing::commands::verify;
 use uuid::Uuid;
 
 use crate::api::restore;

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use elysiactl::commands::{Outcome, Session};
+use elysiactl::api::{Connection, Outcome, Transport};
 use elysiactl::error::Result;
-use elysiactl::journal::StoreKind;
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, When, sample_definition,
 };
-use elysiactl::weaviate::{Connection, Transport};
+use elysiactl::testing::commands::Session;
+use elysiactl::testing::journal::StoreKind;
 use serde_json::json;
 
 use crate::api::{backup, clear, restore};

@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
+use elysiactl::api::{Connection, Transport};
 use elysiactl::sandbox::{Fault, Sandbox, Settings};
-use elysiactl::weaviate::{Connection, Transport};
 
 /// A sandbox with one collection of sample data.
 pub async fn sandbox_with(collection: &str, objects: usize) -> Sandbox {

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use elysiactl::commands::{Session, Unfinished};
-use elysiactl::engine::Stop;
+use elysiactl::api::{Stop, Unfinished};
 use elysiactl::event::{Reporter, Silent};
 use elysiactl::job::Tuning;
-use elysiactl::journal::{StateDir, StoreKind};
-use elysiactl::retry::Policy;
+use elysiactl::testing::commands::Session;
+use elysiactl::testing::journal::{StateDir, StoreKind};
+use elysiactl::testing::retry::Policy;
 
 /// Retries after microseconds, for up to 20 seconds.
 pub fn fast_retries() -> Policy {

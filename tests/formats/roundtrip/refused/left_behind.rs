@@ -1,8 +1,8 @@
 //! What a refused restore leaves on the server.
 
-use elysiactl::commands::list_jobs;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Rule, Settings, When};
+use elysiactl::testing::commands::list_jobs;
 use serde_json::json;
 use support::api::restore;
 use support::{rest, restore_request};
@@ -72,9 +72,9 @@ async fn a_restore_that_the_key_does_not_allow_leaves_nothing() {
         let objects =
             json!([{"id": "00000000-0000-0000-0000-000000000001", "properties": {"title": "x"}}]);
         let mut scene = Scene::of(Settings::default(), plain(), objects).await;
-        scene.session.unfinished = elysiactl::commands::Unfinished::Refuse;
+        scene.session.unfinished = elysiactl::api::Unfinished::Refuse;
         let mut request = restore_request(&scene.sandbox.connection(), &scene.document, None);
-        request.connection.transport = elysiactl::weaviate::Transport::Rest;
+        request.connection.transport = elysiactl::api::Transport::Rest;
         let forbidden = |method, path| Rule::new(method, path, When::Always, support::status(403));
         scene.sandbox.faults().add(forbidden("POST", path));
         if !is_deletion_allowed {

@@ -6,9 +6,10 @@ mod vectorizers;
 
 use std::path::PathBuf;
 
-use elysiactl::commands::{Outcome, Session, list_jobs};
+use elysiactl::api::Outcome;
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Sandbox, Settings};
+use elysiactl::testing::commands::{Session, list_jobs};
 use serde_json::{Value, json};
 use support::api::restore;
 use support::{folder_and_session, restore_request};

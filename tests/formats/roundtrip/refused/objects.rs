@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::commands::list_jobs;
 use elysiactl::sandbox::Settings;
+use elysiactl::testing::commands::list_jobs;
 use serde_json::{Value, json};
 use support::api::restore;
 use support::{rest, restore_request};

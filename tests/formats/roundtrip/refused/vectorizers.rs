@@ -1,6 +1,6 @@
 //! Vectorizer modules that the server has, lacks, or would use without being asked.
 
-use elysiactl::commands::Reshape;
+use elysiactl::api::Reshape;
 use elysiactl::error::Kind;
 use elysiactl::sandbox::Settings;
 use serde_json::{Value, json};

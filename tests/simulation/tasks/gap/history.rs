@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use elysiactl::journal::State;
+use elysiactl::testing::journal::State;
 
 use super::archives::{self, Archive, Damage};
 use super::draw::Event;

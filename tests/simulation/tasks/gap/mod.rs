@@ -19,7 +19,7 @@ mod watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use elysiactl::weaviate::Connection;
+use elysiactl::api::Connection;
 use support::sample;
 
 use super::draw::Draw;

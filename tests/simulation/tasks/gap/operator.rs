@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use elysiactl::api::Connection;
 use elysiactl::sandbox::Settings;
-use elysiactl::weaviate::Connection;
 use fastrand::Rng;
 use support::program::{Ended, World, start};
 

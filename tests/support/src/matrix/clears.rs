@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use elysiactl::commands::{ClearMethod, Session};
-use elysiactl::weaviate::Connection;
+use elysiactl::api::{ClearMethod, Connection};
+use elysiactl::testing::commands::Session;
 
 use super::kinds::{self, Kind};
 use super::server::Server;
@@ -62,7 +62,7 @@ async fn cleared(
     let mut request = crate::clear_request(&server.connection, class);
     request.method = method;
     if method == ClearMethod::Recreate {
-        request.inactive = elysiactl::commands::ClearInactive::Delete;
+        request.inactive = elysiactl::api::ClearInactive::Delete;
     }
     // Objects of an inactive tenant cannot be deleted by id.
     let has_inactive = kind.tenants.iter().any(|(_, state)| *state != "HOT");

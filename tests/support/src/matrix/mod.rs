@@ -9,11 +9,9 @@ mod server;
 
 use std::path::{Path, PathBuf};
 
-use elysiactl::archive::Format;
-use elysiactl::commands::{DiffRequest, End, Inactive, Outcome, Session, diff, verify};
+use elysiactl::api::{Codec, Connection, Format, Inactive, Outcome, Transport};
 use elysiactl::error::{Error, Kind as ErrorKind};
-use elysiactl::format::Codec;
-use elysiactl::weaviate::{Connection, Transport};
+use elysiactl::testing::commands::{DiffRequest, End, Session, diff, verify};
 use kinds::Kind;
 use server::{Seen, Server};
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use elysiactl::weaviate::Connection;
+use elysiactl::api::Connection;
 
 use super::kinds::{self, Kind, References};
 

@@ -16,9 +16,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use elysiactl::commands::list_jobs;
-use elysiactl::journal::{State, StateDir};
 use elysiactl::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, Snapshot, Store, When};
+use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::journal::{State, StateDir};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
