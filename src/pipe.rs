@@ -23,7 +23,7 @@ mod vector;
 
 pub(crate) use buffers::{Buffer, Buffers};
 pub(crate) use forward::with_begin;
-pub use group::{Group, GroupBatch};
+pub use group::Group;
 pub use mask::{Mask, Masked, PropertiesOf};
 pub(crate) use pace::Pace;
 pub use portion::{Portion, TimeOuts};

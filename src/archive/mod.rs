@@ -44,15 +44,15 @@ pub use ends::sink::{ArchiveSink, Batch, SinkOptions};
 pub use ends::source::ArchiveSource;
 pub(crate) use features::{Base, Changes, FeatureOutline, Features};
 pub use formats::Format;
-pub use header::{Contents, Header, Options, VERSION};
+pub use header::{Contents, Header, Options};
 pub(crate) use index::{
     DigestAndIndexVisitor, Index, IndexWriter, ObjectIndexEntry, SortedIndexEntries,
 };
 pub use layout::Sealed;
 pub use layout::document::stream::StreamedDocument;
 pub(crate) use layout::folder::version_2::{BaseIndex, OpeningFiles};
+pub use layout::foreign::Reading;
 pub(crate) use layout::foreign::{ColumnMappingOptions, ForeignFileOptions};
-pub use layout::foreign::{Foreign, Reading};
 pub use open::Archive;
 pub(crate) use open::split_path;
 pub use reseal::reseal;
@@ -60,7 +60,7 @@ pub(crate) use restore_point::{TenantsSuppliedByArchive, open_older_archive};
 pub use salvage::{Salvaged, salvage};
 pub(crate) use tenants::SKIPPED_TENANT_STATUS;
 pub use tenants::tenants_hash;
-pub use trailer::{Ending, Frame, Hex, Integrity, KeyText, TenantEntry, TenantState, Trailer};
+pub use trailer::{Ending, Hex, TenantEntry, TenantState, Trailer};
 pub(crate) use training::QuantizerTrainingStates;
 pub use unfinished::{UnfinishedArchive, short_name};
 pub use verify::{Verdict, verify};

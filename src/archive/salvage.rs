@@ -43,8 +43,6 @@ const PAGE_BUDGET: Budget = Budget::of(1000, 2 << 20);
 pub struct Salvaged {
     /// The new archive.
     pub path: PathBuf,
-    /// The number of objects in the new archive.
-    pub objects: u64,
     /// The number of objects that are lost; `None` if nobody can tell.
     pub lost: Option<u64>,
     /// The number of saved objects that no checksum covers.
@@ -137,7 +135,6 @@ async fn copy_surviving_objects_and_publish(
     copy.seal(&receipts, &ending, true)?;
     Ok(Salvaged {
         path: copy.publish()?,
-        objects: saved,
         lost,
         unchecked,
     })

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::cache::FILE;
 use super::deletion_mark::DELETED;
 use super::entry::tests::entry;
+use super::naming::tests::select;
 use super::readers::is_deletion_announced;
 use super::{
-    Candidate, DrillMark, Entry, FILE, Policy, RunFiles, Verification, cached, reader_of, select,
+    Candidate, DrillMark, Entry, Policy, RunFiles, Verification, cached, reader_of,
     swap_full_and_diff,
 };
 use crate::archive::tests::memory::Memory;

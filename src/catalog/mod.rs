@@ -59,7 +59,7 @@ mod verification;
 
 pub(crate) use access_summary::AccessSummary;
 pub(crate) use awaited::{AWAITED, AwaitedTenantsMark};
-pub use cache::{FILE, cached, remember};
+pub use cache::{cached, remember};
 pub(crate) use choice::{
     Absence, Choice, CollectionChoice, LossCause, Lost, MAX_FALLBACK_SECONDS, Obstacle, Traces,
     choose_archives_for_each_server, choose_archives_to_restore, order_in_archive_name,
@@ -81,7 +81,6 @@ pub(crate) use history_key::{HistoryKey, counts_for_cluster, noun_for_clusters};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use loss_onset::TenantsByArchive;
 pub(crate) use losses::OpenLoss;
-pub use naming::select;
 pub(crate) use naming::{find_archive_named_by_user, find_latest_archive};
 pub(crate) use point::is_half_or_more_lost;
 pub(crate) use point::{

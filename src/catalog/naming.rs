@@ -3,36 +3,13 @@
 //! A name that matches no archive or several is an error, with a hint on how to name one archive. Which archive is the
 //! latest one of a collection is decided by `choice`, as for a restore.
 
-use jiff::Timestamp;
-
 use super::choice::{Choice, CollectionChoice, choose_archives_for_each_server};
 use super::entry::Entry;
 use super::history_key::{are_different_clusters, noun_for_clusters};
-use super::holdings::{CatalogArchive, Condition, Holdings};
+use super::holdings::Holdings;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 use crate::printed;
-
-/// Finds the entry of the archive that a user names with `wanted`: `latest`, `latest:COLLECTION`, the start of an id,
-/// or the name of a file.
-///
-/// `is_good` says whether an archive is sound enough to count as the latest one of its collection.
-pub fn select<'a>(
-    entries: &'a [Entry],
-    wanted: &str,
-    is_good: impl Fn(&Entry) -> bool,
-) -> Result<&'a Entry> {
-    let holding = |entry: &Entry| {
-        if is_good(entry) {
-            CatalogArchive::new(entry.clone(), Condition::Good)
-        } else {
-            CatalogArchive::new(entry.clone(), Condition::Incomplete)
-        }
-    };
-    let all = entries.iter().map(holding).collect();
-    let holdings = Holdings::new(all, Vec::new(), Timestamp::MAX);
-    find_archive_named_by_user(&holdings, wanted).map(|place| &entries[place])
-}
 
 /// The index in `holdings.archives` of the archive that a user names with `wanted`, in any form that [`select`]
 /// accepts. Archives that could not be opened are not found.
@@ -162,9 +139,33 @@ fn archive_not_found_error(message: String) -> Error {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use jiff::Timestamp;
+
     use super::*;
     use crate::catalog::entry::tests::entry;
+    use crate::catalog::holdings::{CatalogArchive, Condition};
+
+    /// Finds the entry of the archive that a user names with `wanted`: `latest`, `latest:COLLECTION`, the start of an id,
+    /// or the name of a file.
+    ///
+    /// `is_good` says whether an archive is sound enough to count as the latest one of its collection.
+    pub(in crate::catalog) fn select<'a>(
+        entries: &'a [Entry],
+        wanted: &str,
+        is_good: impl Fn(&Entry) -> bool,
+    ) -> Result<&'a Entry> {
+        let holding = |entry: &Entry| {
+            if is_good(entry) {
+                CatalogArchive::new(entry.clone(), Condition::Good)
+            } else {
+                CatalogArchive::new(entry.clone(), Condition::Incomplete)
+            }
+        };
+        let all = entries.iter().map(holding).collect();
+        let holdings = Holdings::new(all, Vec::new(), Timestamp::MAX);
+        find_archive_named_by_user(&holdings, wanted).map(|place| &entries[place])
+    }
 
     fn found(entries: &[Entry], wanted: &str) -> Result<u32, Kind> {
         let found = select(entries, wanted, |entry| entry.is_complete);

@@ -14,7 +14,7 @@ use super::output::{Out, Paint};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Place, Result};
 use crate::event::Plan;
-use crate::job::{Identity, JobKind, Summary, Tally, Verdict};
+use crate::job::{JobKind, Summary, Tally, Verdict};
 
 /// An error as the user sees it, without a line end.
 ///
@@ -118,23 +118,6 @@ pub fn render_fields(fields: &[(String, String)]) -> String {
     fields.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The differences between this run and the unfinished job: one row for each field.
-pub fn render_differences(asked: &Identity, unfinished: &Identity) -> String {
-    let rows = asked
-        .differences(unfinished)
-        .into_iter()
-        .map(|(name, ours, theirs)| vec![name, cleaned_or_dash(&ours), cleaned_or_dash(&theirs)]);
-    render_table(&["", "this command", "unfinished job"], rows, &[])
-}
-
-fn cleaned_or_dash(value: &str) -> String {
-    if value.is_empty() {
-        "-".to_owned()
-    } else {
-        clean(value)
-    }
-}
-
 /// A table without borders; the columns in `numbers` are right-aligned.
 pub fn render_table(
     heading: &[&str],
@@ -161,25 +144,6 @@ pub fn render_table(
         .map(|line| line.trim_end().to_owned())
         .collect::<Vec<_>>()
         .join("\n")
-}
-
-/// The summary line of a finished job, with its notes below.
-pub fn render_summary(
-    kind: JobKind,
-    subject: &str,
-    kept: &Tally,
-    summary: &Summary,
-    took: Duration,
-    paint: Paint,
-) -> String {
-    let objects = result_object_count_text(summary.tally.accepted, kept);
-    render_custom_summary(
-        &kind.to_string(),
-        &format!("`{subject}`"),
-        &summary_line_parts(kind, objects, &summary.tally, took),
-        summary,
-        paint,
-    )
 }
 
 /// The size that the result of a job shows. Only a backup has one: other jobs count the bytes that they have sent, which
@@ -322,20 +286,6 @@ mod tests {
     }
 
     #[test]
-    fn a_mismatch_shows_both_values_side_by_side() {
-        let asked = Identity::of(JobKind::Backup, "Article", "/backups");
-        let mut unfinished = asked.clone();
-        unfinished.compression = "gzip".into();
-        unfinished.with_vectors = false;
-        assert_eq!(
-            render_differences(&asked, &unfinished),
-            "             this command  unfinished job\n\
-             vectors      yes           no\n\
-             compression  -             gzip"
-        );
-    }
-
-    #[test]
     fn numbers_in_a_table_are_right_aligned() {
         let rows = [
             vec!["Article".to_owned(), "120,000".to_owned()],
@@ -365,7 +315,9 @@ mod tests {
                 accepted: kept,
                 ..Tally::default()
             };
-            render_summary(JobKind::Backup, "Article", &kept, summary, took, Paint::OFF)
+            let objects = result_object_count_text(summary.tally.accepted, &kept);
+            let parts = summary_line_parts(JobKind::Backup, objects, &summary.tally, took);
+            render_custom_summary("backup", "`Article`", &parts, summary, Paint::OFF)
         };
         assert_eq!(
             text(&summary, 0),

@@ -35,12 +35,11 @@ mod status;
 pub(crate) use access::alone::{SavedAccess, restore_access_only};
 pub(crate) use access::losses::command_adding_omitted_access;
 pub(crate) use access::{AccessDifferences, can_read_access};
+pub use backup::put_beside_archive;
 pub(crate) use backup::{
     check_destination_not_vanished, check_destination_of_profile, mark_as_backup_destination,
 };
-pub use backup::{kept_after, put_beside_archive};
 pub(crate) use check::{CheckReport, check_indexes};
-pub use clear::ClearPlan;
 pub(crate) use collections::{
     CollectionDetails, create_from_schema, list_collection_details, names_alias,
     show_collection_or_alias, summarise_schema,
@@ -50,8 +49,7 @@ pub use collections::{
     list_collections, show_collection,
 };
 pub use compare::diff::{
-    Change, Comparison, Counts, DiffRequest, Difference, End, EndTally, MAX_LISTED_PARTS, diff,
-    verify_live,
+    Change, Comparison, DiffRequest, Difference, End, EndTally, diff, verify_live,
 };
 pub(crate) use compare::diff::{diff_with_replica_options, verify_live_with_replicas};
 pub use compare::verify::archive::{reseal, salvage, verify};
@@ -69,9 +67,8 @@ pub(crate) use inventory::{
     list_runs, plan_deleted_collections_prune, quoted, substitute_user_chosen_archives,
 };
 pub use inventory::{
-    Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Status,
-    Verdict, check_fresh, find_archives, find_exactly, latest_archives, list_archives, plan_prune,
-    prune, show_archive,
+    Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Verdict,
+    check_fresh, list_archives, plan_prune, prune, show_archive,
 };
 pub(crate) use inventory::{
     accept_losses, as_loss_of_last_archive, find_newest_archives, is_pruned_archive,
@@ -88,7 +85,7 @@ pub(crate) use live::tenants::borrowed::find_all_leftovers;
 pub use receiver::Reshape;
 pub use recorded::list_jobs;
 pub use recorded::named::find_job;
-pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels, Retry};
+pub use request::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels};
 pub(crate) use restore::RestoreOperation;
 pub(crate) use restore::drill::{DrillResult, group_archives_by_references};
 pub(crate) use restore::earlier_options::EarlierRestore;
@@ -100,7 +97,7 @@ pub(crate) use run::jobs::{
     JobOrRun, describe_progress_by_collection, describe_run, options_to_resend_rejects,
     status_of_run,
 };
-pub use run::jobs::{Pruned, describe_job, prune_jobs, state_of_job, status};
+pub use run::jobs::{describe_job, prune_jobs, state_of_job, status};
 pub(crate) use run::missing_archives::{mention_job_without_archive, mention_stopped_drill};
 pub(crate) use run::missing_collections::FruitlessBackup;
 pub(crate) use run::recorded_request::{Endpoint, RecordedCommand, read_first_command};

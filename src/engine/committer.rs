@@ -97,11 +97,6 @@ impl Committer {
         })
     }
 
-    /// Returns the state of the job after the last commit.
-    pub async fn job(&self) -> Result<Job> {
-        self.committed_job().await.map(Arc::unwrap_or_clone)
-    }
-
     /// Returns the state of the job after the last commit, like [`Committer::job`], but shares it instead of copying
     /// it.
     pub(crate) async fn committed_job(&self) -> Result<Arc<Job>> {

@@ -32,14 +32,12 @@ mod verb;
 mod worker;
 mod write_size;
 
-pub use committer::Committer;
 pub use context::Context;
 pub use ends::Ends;
 pub use memory::Memory;
 pub(crate) use page_size::SourceMemoryNeeds;
 pub use page_size::{usual_batch, usual_page};
 pub(crate) use rate::{Amount, Permit, RateLimiter};
-pub use run::run;
 pub(crate) use run::run_job_or_share;
 pub use stop::Stop;
 pub use threads::threads;

@@ -12,24 +12,15 @@ use crate::event::{Event, Notice};
 use crate::job::{Job, Lane, LaneId, Pass, Phase, Step, Summary};
 use crate::journal::{JobFolder, KeptIds, Opened};
 
-/// Runs a job to its end, or until an error.
-///
-/// Everything that was reported as done is durable on return. After an error the job can be resumed, unless the kind
-/// of the error says otherwise. The caller tells the user what is kept, from the state of the job.
-pub async fn run<V: Verb>(
-    verb: &V,
-    folder: Arc<JobFolder>,
-    opened: Opened,
-    context: &Context,
-) -> Result<Summary> {
-    let summary = run_job_or_share(verb, folder, opened, context, None, 0).await?;
-    summary.ok_or_else(|| Error::new(Kind::Failed, "the job has not reached its end"))
-}
-
 /// A function that says, for the number of a lane, whether this process works on that lane.
 type LaneFilter<'a> = &'a (dyn Fn(LaneId) -> bool + Sync);
 
-/// Runs a job like [`run`], or one share of a partitioned job. With `own`, this process works only on the chosen lanes
+/// Runs a job to its end or until an error, or one share of a partitioned job.
+///
+/// Everything that was reported as done is durable on return. After an error the job can be resumed, unless the kind
+/// of the error says otherwise. The caller tells the user what is kept, from the state of the job.
+///
+/// With `own`, this process works only on the chosen lanes
 /// of the objects pass and splits none of them. It returns `None` instead of a summary when those lanes are finished.
 /// `resumes` is the number of times that the job was resumed, including this attempt.
 pub(crate) async fn run_job_or_share<V: Verb>(

@@ -19,7 +19,7 @@ use crate::job::{
     Bounds, Conflicts, Cursor, Identity, Intent, Job, JobId, JobKind, Lane, Pass, Phase, Receipt,
     Spec, Summary, Tuning, Verdict, Written,
 };
-use crate::journal::{StateDir, StoreKind};
+use crate::journal::{JobFolder, Opened, StateDir, StoreKind};
 use crate::model::{Key, ObjectId};
 use crate::pipe::{Appetite, Applied, Budget, Nothing, Page, Sink, Source};
 use crate::retry::Policy;
@@ -194,6 +194,17 @@ enum Stage {
     End,
 }
 
+/// Runs a whole job, which is no share of a partitioned one.
+async fn run_whole_job<V: Verb>(
+    verb: &V,
+    folder: Arc<JobFolder>,
+    opened: Opened,
+    context: &Context,
+) -> Result<Summary> {
+    let summary = engine::run_job_or_share(verb, folder, opened, context, None, 0).await?;
+    Ok(summary.expect("the end of the job"))
+}
+
 impl engine::Stage for Stage {
     fn name(self) -> &'static str {
         match self {
@@ -346,7 +357,9 @@ async fn run(
     let context = Context::new(camera.clone(), Policy::default(), stop, tuning);
     let folder = Arc::new(StateDir::open(state).unwrap().open_job(id).unwrap());
     let opened = folder.open_store().unwrap();
-    let summary = engine::run(&verb, folder, opened, &context).await.unwrap();
+    let summary = run_whole_job(&verb, folder, opened, &context)
+        .await
+        .unwrap();
     assert_eq!(summary.tally.accepted as u128, OBJECTS);
     (context.repeats.load(Ordering::Relaxed), camera)
 }

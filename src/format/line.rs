@@ -44,7 +44,6 @@ pub struct LineWriter {
     unnamed: Vec<u8>,
     named: Vec<u8>,
     scratch: Vec<u8>,
-    count: u32,
 }
 
 impl LineWriter {
@@ -64,7 +63,6 @@ impl LineWriter {
             unnamed: Vec::new(),
             named: Vec::new(),
             scratch: Vec::new(),
-            count: 0,
         }
     }
 
@@ -73,15 +71,9 @@ impl LineWriter {
         &self.out
     }
 
-    /// The number of objects since the last [`LineWriter::clear`].
-    pub fn count(&self) -> u32 {
-        self.count
-    }
-
     /// Discards the lines after the caller has stored them. The next line continues the same array.
     pub fn clear(&mut self) {
         self.out.clear();
-        self.count = 0;
     }
 
     /// Discards everything. The next line starts a new array.
@@ -196,7 +188,6 @@ impl Visit for LineWriter {
             self.out.push(b'\n');
         }
         self.is_first = false;
-        self.count += 1;
         Ok(())
     }
 }

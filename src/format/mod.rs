@@ -33,12 +33,12 @@ pub use line::{Framing, LineWriter, Vectors};
 pub use object_diff::{ContentCollector, ObjectContent, Part};
 pub(crate) use packed_keys::KeySequenceCodec;
 pub(crate) use read::InMemoryLineReader;
-pub use read::{LineSplitter, Lines, MAX_LINE, Record};
+pub use read::{LineSplitter, Lines, MAX_LINE};
 pub use scan::Scanner;
 pub(crate) use scan::unreadable_text_error;
 pub use tally::{Digest, Tallies};
 pub(crate) use unstated::{PartNames, ProtectedParts};
-pub use vector::{write_base64_vector, write_decimal_vector};
+pub use vector::write_base64_vector;
 
 use crate::error::{Error, Kind, Result};
 

@@ -72,6 +72,7 @@ impl Job {
     }
 
     /// Applies `steps` in order to a new job.
+    #[cfg(test)]
     pub fn fold(steps: impl IntoIterator<Item = Step>) -> Result<Job, IllegalStep> {
         steps.into_iter().try_fold(Job::default(), Job::next)
     }

@@ -236,12 +236,6 @@ impl JobFolder {
         self.save_file("retried.jsonl", text.as_bytes())
     }
 
-    /// Reads `retried.jsonl`, the rejects of an earlier job that this job sends again; `None` if the file does not
-    /// exist.
-    pub fn retried(&self) -> Result<Option<String>> {
-        self.read_text("retried.jsonl")
-    }
-
     /// Reads the obligations that the job has not fulfilled yet, in the order in which they were saved.
     pub fn obligations(&self) -> Result<Vec<Obligation>> {
         self.cached_obligations().map(Arc::unwrap_or_clone)
@@ -331,11 +325,6 @@ impl JobFolder {
     /// Reads the collection schema that the job has saved in `definition.json`; `None` if the file does not exist.
     pub fn definition(&self) -> Result<Option<String>> {
         self.read_text("definition.json")
-    }
-
-    /// Writes `ids`: the ids that the user selects, 16 bytes each.
-    pub fn save_ids(&self, bytes: &[u8]) -> Result<()> {
-        self.save_file("ids", bytes)
     }
 
     /// Records what identifies the live collection of the job; for a job of several collections, one call for each.

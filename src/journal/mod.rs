@@ -72,7 +72,7 @@ pub(crate) use runs::RunFolder;
 pub(crate) use standbys::StandbyFolder;
 pub use state::{State, Stopped};
 pub use state_dir::{Listed, StateDir};
-pub use store::retained_ids::{KeptBatch, KeptIds};
+pub use store::retained_ids::KeptIds;
 
 /// One entry of a journal: a step of the job, and the keys of that step's batch.
 #[derive(Clone, Debug, PartialEq, Eq)]

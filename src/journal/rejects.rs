@@ -40,6 +40,7 @@ impl Rejects {
     }
 
     /// The path of the file.
+    #[cfg(test)]
     pub fn path(&self) -> &Path {
         &self.path
     }

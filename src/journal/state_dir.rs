@@ -434,11 +434,6 @@ impl StateDir {
     pub fn claim(&self, key: &str, what: &str) -> Result<Claim> {
         Claim::take(&self.jobs.join(format!(".claim-{key}")), what)
     }
-
-    /// Locks a job and deletes it: see [`JobFolder::remove`].
-    pub fn remove(&self, id: &JobId) -> Result<()> {
-        self.open_job(id)?.remove()
-    }
 }
 
 /// Copies a file, or a folder with its content.

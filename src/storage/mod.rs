@@ -31,7 +31,7 @@ pub use hooked::{Call, Hooked};
 pub use local::Local;
 pub(crate) use remote::meaning::{is_cold_storage_error, is_object_lock_error};
 pub(crate) use staging::MANIFEST;
-pub use staging::{Staging, maybe_unfinished};
+pub use staging::Staging;
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};

@@ -153,22 +153,3 @@ pub(super) fn is_key_of_unfinished_archive(key: &str) -> bool {
     let name = key.split('/').next();
     name.is_some_and(|name| name.ends_with(".partial"))
 }
-
-/// Lists the archives at a destination that may be unfinished, without opening them. These are the ones with a hidden
-/// `.partial` name or, if the storage cannot rename, all entries.
-pub fn maybe_unfinished(storage: &dyn Storage) -> Result<Vec<String>> {
-    let entries = storage.list("")?.into_iter();
-    let name = |(entry, _): (String, u64)| {
-        if storage.can_rename() {
-            Some(
-                entry
-                    .strip_prefix('.')?
-                    .strip_suffix(".partial")?
-                    .to_owned(),
-            )
-        } else {
-            Some(entry)
-        }
-    };
-    Ok(entries.filter_map(name).collect())
-}

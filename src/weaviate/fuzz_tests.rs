@@ -7,7 +7,7 @@ use crate::fuzz::{fuzz, recorded};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::pipe::{Buffers, Visit, Walk};
 use crate::weaviate::api::aggregate::read_count;
-use crate::weaviate::api::features::{fit_to, version_numbers};
+use crate::weaviate::api::features::{Fitted, version_numbers};
 use crate::weaviate::api::properties::PropertyRules;
 use crate::weaviate::api::quantization::declining_quantization;
 use crate::weaviate::api::schema::{
@@ -232,7 +232,7 @@ fn read_schema(input: &[u8]) -> bool {
         definitions_match(&definition, &known),
         definition_holds(&known, &definition),
     );
-    let _ = (fit_to(&definition, (1, 27)), fit_to(&definition, (0, 0)));
+    let _ = [(1, 27), (0, 0)].map(|version| Fitted::for_release(&definition, version.into()));
     creatable(&definition).is_ok() & with_name(&definition, &name).is_ok()
 }
 

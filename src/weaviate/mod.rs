@@ -28,9 +28,8 @@ mod write;
 
 pub(crate) use api::calls::is_name_taken;
 pub use api::calls::{Collection, Meta, TenantState, TenantStatus};
-pub use api::features::{Fitted, Loss, fit_to, version_numbers};
+pub use api::features::{Fitted, Loss, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
-pub use api::properties::PropertyRules;
 pub use api::quantization::declining_quantization;
 pub(crate) use api::restrictions::reserved_suffix;
 pub(crate) use api::schema::{CreationRequests, creation_requests_with_final_settings};
@@ -79,6 +78,6 @@ pub(crate) use replicas::state::Evidence;
 pub(crate) use write::lookout::ConcurrentWriteLookout;
 pub(crate) use write::model_errors::is_refused_by_model;
 pub(crate) use write::reasons::is_search_length_mismatch;
-pub use write::reasons::{Reason, reason_of};
+pub use write::reasons::reason_of;
 pub use write::request::Requirements;
 pub use write::sink::CollectionSink;

@@ -16,7 +16,7 @@ fn saved(path: &Path) -> (Salvaged, Vec<Object>, Archive) {
     let archive = Archive::open(&salvaged.path).unwrap();
     archive.verify().unwrap();
     let objects = read_all(&archive, BUDGET).unwrap();
-    assert_eq!(salvaged.objects, objects.len() as u64);
+    assert_eq!(archive.verify().unwrap().object_count, objects.len() as u64);
     fs::remove_dir_all(folder).unwrap();
     (salvaged, objects, archive)
 }
@@ -121,7 +121,8 @@ fn a_large_compressed_block_gives_its_objects_before_the_damage() {
                 let start = bytes.len() * 3 / 4;
                 bytes[start..start + 100].fill(0xa5);
             });
-            assert!(salvaged.objects > 1_000, "{codec:?}: {salvaged:?}");
+            let saved = crate::archive::verify(&salvaged.path).unwrap().object_count;
+            assert!(saved > 1_000, "{codec:?}: {salvaged:?}");
             assert!(salvaged.lost > Some(0), "{codec:?}: {salvaged:?}");
         }
     }
@@ -157,7 +158,8 @@ fn a_block_that_is_cut_gives_its_whole_lines() {
         let bytes = fs::read(&path).unwrap();
         fs::write(&path, &bytes[..bytes.len() * 3 / 4]).unwrap();
         let (salvaged, objects, _) = saved(&path);
-        assert!(salvaged.objects > 1_000, "{codec:?}: {salvaged:?}");
+        let saved = crate::archive::verify(&salvaged.path).unwrap().object_count;
+        assert!(saved > 1_000, "{codec:?}: {salvaged:?}");
         assert_of(&objects, &all);
     }
 }

@@ -33,7 +33,7 @@ pub use resolve::resolve;
 pub(crate) use resolve::{
     DEFAULT_PROFILE, find_named_or_default_profile, require_profile_if_named,
 };
-pub use show::{settings_rows, show};
+pub use show::settings_rows;
 
 use crate::cli::flags::globals::Transport;
 use crate::cli::flags::values::Timeouts;

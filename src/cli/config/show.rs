@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use super::super::numbers;
-use super::super::render::render_table;
 use super::profile::Access;
 use super::secrets::Credential;
 use super::{Origin, Settings, Sourced};
@@ -63,14 +62,6 @@ pub fn settings_rows(
         None => row("state-dir", "(none: no HOME)", &Origin::Default),
     });
     rows
-}
-
-/// Formats the settings with their values and origins as a table.
-pub fn show(settings: &Settings, state_dir: &Sourced<PathBuf>) -> String {
-    let rows = settings_rows(settings, Some(state_dir))
-        .into_iter()
-        .map(Vec::from);
-    render_table(&["setting", "value", "origin"], rows, &[])
 }
 
 fn row(name: &str, value: &str, origin: &Origin) -> [String; 3] {

@@ -409,7 +409,10 @@ fn show_names_every_origin_and_no_secret() {
         value: "/state".into(),
         origin: Origin::Default,
     };
-    let text = show(&settings, &state);
+    let rows = settings_rows(&settings, Some(&state))
+        .into_iter()
+        .map(Vec::from);
+    let text = crate::cli::render::render_table(&["setting", "value", "origin"], rows, &[]);
     let expected = "\
         setting               value                                 origin\n\
         url                   https://p.example.com                 profile p\n\

@@ -108,12 +108,6 @@ impl Log {
         }
     }
 
-    /// Sends the traces of other modules in all threads to this log. Works once per process; later calls change
-    /// nothing.
-    pub fn install(&self) {
-        let _ = tracing::dispatcher::set_global_default(self.dispatch.clone());
-    }
-
     fn with_subscriber(&self, write: impl FnOnce()) {
         tracing::dispatcher::with_default(&self.dispatch, write);
     }

@@ -25,7 +25,7 @@ pub use log::{Log, LogFormat};
 pub use metrics::Metrics;
 pub use progress_file::ProgressFile;
 pub use quiet::Quiet;
-pub use run_state::{RunState, SHOWN_REJECTS, Speed};
+pub use run_state::{RunState, SHOWN_REJECTS};
 pub(crate) use shapes::build_status_body;
 pub use slots::Slots;
 pub use terminal::{Drawing, Terminal};
@@ -66,6 +66,7 @@ impl<'a> Ending<'a> {
     }
 
     /// The end of a run without an error: 0, 3 or 13.
+    #[cfg(test)]
     pub fn with_code(code: ExitCode, archives: &'a [String]) -> Self {
         Ending {
             code,

@@ -288,11 +288,6 @@ impl Screen {
         };
     }
 
-    /// The log, to install it for the traces of other modules.
-    pub fn log(&self) -> Option<&Log> {
-        self.log.as_ref()
-    }
-
     /// A table on standard output, for people.
     pub fn table(&self, text: &str) -> Result<()> {
         self.clear();

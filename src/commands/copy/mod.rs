@@ -52,7 +52,7 @@ use super::recorded::notes::SERVER_START_TIME;
 use super::request::{BlockWrites, CopyOptions, Work};
 use super::session::question::{Question, Risk};
 use super::session::server::Server;
-use super::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
+use super::session::{ClaimedJob, Outcome, Session, Unfinished};
 use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::join_names_for_display;
 use crate::error::{Error, Kind, Result};
@@ -129,20 +129,8 @@ impl CopyOptions {
 
 /// Copies collections as one job: first all schemas, then all objects, then all references, at last tenant states and
 /// aliases. The requests may differ only in their names and aliases. Their order is part of the job's identity.
-pub(super) fn copy<'a>(
-    driver: &'a Driver<'a>,
-    source: &'a Server,
-    target: &'a Server,
-    requests: &'a [CopyOptions],
-) -> OperationFuture<'a, Outcome> {
-    Box::pin(async move {
-        copy_and_tell_if_retryable(driver, source, target, requests)
-            .await
-            .0
-    })
-}
-
-/// Runs a copy like [`copy`], and returns its outcome with a flag. The flag is true if the caller may try again with
+///
+/// Returns the outcome with a flag. The flag is true if the caller may try again with
 /// only some of the collections, because no unfinished job holds the targets.
 async fn copy_and_tell_if_retryable(
     driver: &Driver<'_>,

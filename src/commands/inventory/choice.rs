@@ -3,7 +3,7 @@
 //! The user is told whenever a collection is left out or taken from another time.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use jiff::Timestamp;
 
@@ -24,14 +24,6 @@ use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{Selector, is_meant};
 use crate::printed::{self, PrintedCommand, Verb};
-
-/// The paths of the last complete archives of the collections that names or patterns select, or of all. A collection
-/// without a complete archive is an error.
-pub fn latest_archives(session: &Session, from: &Path, names: &[String]) -> Result<Vec<PathBuf>> {
-    let mut choice = ArchiveChoice::default();
-    choice.scope.collections = names.to_vec();
-    choose_archives(session, from, &choice).map(|chosen| chosen.paths)
-}
 
 /// Chooses one archive for each collection. Blocks while it reads the destination.
 pub(crate) fn choose_archives(

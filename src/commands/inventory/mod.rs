@@ -50,7 +50,6 @@ use crate::storage::{self, Storage};
 pub(super) use archived::describe_backup_filters;
 pub use archived::{Archived, Status};
 pub(crate) use choice::choose_archives;
-pub use choice::latest_archives;
 pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
 pub(crate) use details::{
     is_pruned_archive, read_aliases_and_tenants, read_archive_details, read_archive_outline,
@@ -61,7 +60,7 @@ pub use freshness::{Freshness, check_fresh};
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};
-pub use named_archives::{find_archives, find_exactly, show_archive};
+pub use named_archives::show_archive;
 pub(crate) use named_archives::{
     find_archives_and_stand_ins, find_exactly_with_stand_ins, find_newest_archives,
     resolve_archived_aliases,

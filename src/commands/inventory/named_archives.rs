@@ -132,11 +132,7 @@ fn may_be_named(file: &str, wanted: &str) -> bool {
 }
 
 /// The paths of the archives that a user names at a destination: by id, by file name, `latest` or `latest:COLLECTION`.
-pub fn find_archives(session: &Session, from: &Path, wanted: &[String]) -> Result<Vec<PathBuf>> {
-    find_archives_and_stand_ins(session, from, wanted).map(|(paths, _)| paths)
-}
-
-/// Like [`find_archives`], and also returns the stand-ins among the archives that `latest` has found.
+/// Also returns the stand-ins among the archives that `latest` has found.
 pub(crate) fn find_archives_and_stand_ins(
     session: &Session,
     from: &Path,
@@ -161,11 +157,7 @@ pub(crate) fn find_archives_and_stand_ins(
 
 /// Returns the path of the archive at a destination whose id or file name is exactly `word`, or that `latest` means.
 /// Returns `None` if there is no such archive, because `word` may then be the name of a collection.
-pub fn find_exactly(session: &Session, from: &Path, word: &str) -> Result<Option<PathBuf>> {
-    find_exactly_with_stand_ins(session, from, word).map(|(path, _)| path)
-}
-
-/// Like [`find_exactly`], and also returns the archive as a stand-in if `latest` has found one.
+/// Also returns the archive as a stand-in if `latest` has found one.
 pub(crate) fn find_exactly_with_stand_ins(
     session: &Session,
     from: &Path,

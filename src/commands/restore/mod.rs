@@ -76,7 +76,6 @@ use group::Group;
 pub(super) use job_identity::inherit_verify_flag;
 use life_cycle::build_restore_verb;
 use precheck::contents;
-pub(super) use questions::{overwrite_confirmation_questions, vector_cost_questions};
 use replace::survey::Survey;
 pub(super) use retry::{change_options_for_retry, restrict_to_stored_rejects};
 

@@ -53,7 +53,7 @@ async fn only_an_error_of_one_collection_sets_it_aside() {
         let reporter = Arc::new(crate::event::Silent);
         let context = Context::new(reporter, Policy::default(), stop, spec.tuning);
         let opened = folder.open_store().unwrap();
-        let outcome = engine::run(&Failing(kind), folder.clone(), opened, &context).await;
+        let outcome = run_whole_job(&Failing(kind), folder.clone(), opened, &context).await;
         assert_eq!(outcome.unwrap_err().kind(), kind);
         let job = folder.open_store().unwrap().job;
         assert_eq!(job.set_aside.contains_key(&0), is_set_aside, "{kind:?}");

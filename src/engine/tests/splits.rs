@@ -57,7 +57,7 @@ async fn one_idle_worker_gets_one_lane() {
     let lanes = Arc::new(Mutex::new(BTreeSet::new()));
     let seen = lanes.clone();
     let search = Search(move || Together(Barrier::new(2), seen.clone()));
-    let summary = engine::run(&search, folder, opened, &context)
+    let summary = run_whole_job(&search, folder, opened, &context)
         .await
         .unwrap();
     assert_eq!((summary.tally.accepted, lanes.lock().len()), (20, 3));

@@ -1,10 +1,8 @@
 //! Reads Parquet files of other programs as lines of JSON, one object in each, in the form used in documents.
 //!
 //! Two layouts are supported. In the server's own export, properties and named vectors are JSON text, and the file
-//! metadata names the collection and the tenant. In every other file, one column has the ids, an optional one has the
-//! vectors, and the others are properties. Null values are left out.
-//!
-//! A restore maps the columns of a table itself, and reads them as [cells](super::cells).
+//! metadata names the collection and the tenant. Every other file is a table, whose columns a restore maps itself, and
+//! reads as [cells](super::cells). Null values are left out.
 
 use std::io::{BufReader, Read};
 use std::sync::Arc;
@@ -49,15 +47,6 @@ impl Input for Bytes {
         buffer.copy_from_slice(part.ok_or_else(|| damaged_parquet_error("the file is truncated"))?);
         Ok(())
     }
-}
-
-/// The names of the id column and the vector column in another program's Parquet file, if the user gave them.
-#[derive(Clone, Debug, Default)]
-pub struct ColumnNames {
-    /// The column with the ids; by default `id` or `uuid`.
-    pub id: Option<String>,
-    /// The column with the vectors; by default `vector`, if it exists.
-    pub vector: Option<String>,
 }
 
 /// Reads a Parquet file that another program wrote, and returns each row as a JSON line.
@@ -127,18 +116,7 @@ enum ColumnRole {
 }
 
 impl ForeignReader {
-    /// Reads the footer of a file and determines the role of each column.
-    pub fn open(input: impl Input, names: &ColumnNames) -> Result<Self> {
-        ForeignReader::open_with_optional_column_names(Arc::new(input), Some(names))
-    }
-
-    /// Opens a file like [`ForeignReader::open`], but each column of a table becomes a top-level member of the JSON
-    /// line.
-    pub(crate) fn open_as_flat_table(input: impl Input) -> Result<Self> {
-        ForeignReader::open_with_optional_column_names(Arc::new(input), None)
-    }
-
-    /// The names of the columns that [`ForeignReader::open_as_flat_table`] turns into top-level members.
+    /// The names of the columns that [`ForeignReader::open`] turns into top-level members.
     pub(crate) fn flat_table_column_names(&self) -> impl Iterator<Item = &str> {
         self.roles.iter().filter_map(|role| match role {
             ColumnRole::Cell(name) => Some(name.as_str()),
@@ -152,10 +130,9 @@ impl ForeignReader {
         self.index.is_some()
     }
 
-    fn open_with_optional_column_names(
-        input: Arc<dyn Input>,
-        names: Option<&ColumnNames>,
-    ) -> Result<Self> {
+    /// Reads the footer of a file. Each column of a table becomes a top-level member of the JSON line.
+    pub(crate) fn open(input: impl Input) -> Result<Self> {
+        let input: Arc<dyn Input> = Arc::new(input);
         let kept_error = ReadErrorSlot::default();
         let input = || {
             PageSizeGuard(
@@ -199,21 +176,15 @@ impl ForeignReader {
         } else {
             None
         };
-        let roles = match (&collection, names) {
-            (Some(_), _) => columns
-                .iter()
-                .map(|name| server_export_column_role(name))
-                .collect(),
-            (None, Some(names)) => assign_column_roles(&columns, names)?,
-            (None, None) => columns
-                .iter()
-                .map(|name| ColumnRole::Cell((*name).to_owned()))
-                .collect(),
+        let role = |name: &&str| match collection {
+            Some(_) => server_export_column_role(name),
+            None => ColumnRole::Cell((*name).to_owned()),
         };
+        let roles = columns.iter().map(role).collect();
 
         let count =
             u64::try_from(metadata.file_metadata().num_rows()).map_err(damaged_parquet_error)?;
-        let index = if collection.is_none() && names.is_none() {
+        let index = if collection.is_none() {
             note("pandas")
                 .and_then(|note| PandasRangeIndex::from_pandas_metadata(&note, &columns, count))
         } else {
@@ -296,14 +267,6 @@ impl ForeignReader {
             .map_err(damaged_parquet_error)
     }
 
-    /// Skips the next `count` objects, or all that are left.
-    pub fn skip(&mut self, mut count: u64) -> Result<()> {
-        while count > 0 && self.next_row()?.is_some() {
-            count -= 1;
-        }
-        Ok(())
-    }
-
     /// Advances to the next row, reading a new batch if needed. Returns the row's index in its batch; `None` at the
     /// end.
     fn next_row(&mut self) -> Result<Option<usize>> {
@@ -356,56 +319,6 @@ fn server_export_column_role(name: &str) -> ColumnRole {
         "properties" => ColumnRole::Properties,
         other => ColumnRole::Property(other.to_owned()),
     }
-}
-
-fn assign_column_roles(columns: &[&str], names: &ColumnNames) -> Result<Vec<ColumnRole>> {
-    let listed = || {
-        columns
-            .iter()
-            .map(|name| format!("`{name}`"))
-            .collect::<Vec<_>>()
-            .join(", ")
-    };
-    let named = |name: &str| {
-        if columns.contains(&name) {
-            Ok(name.to_owned())
-        } else {
-            Err(
-                Error::new(Kind::Usage, format!("the file has no column `{name}`"))
-                    .with_hint(format!("its columns are {}", listed())),
-            )
-        }
-    };
-    let usual = |usual: &[&str]| {
-        let is_usual = |name: &&&str| usual.iter().any(|usual| usual.eq_ignore_ascii_case(name));
-        columns.iter().find(is_usual).map(|name| (*name).to_owned())
-    };
-
-    let id = match &names.id {
-        Some(name) => named(name)?,
-        None => usual(&["id", "uuid"]).ok_or_else(|| {
-            Error::new(Kind::Incompatible, "the file has no column `id` or `uuid`").with_hint(
-                format!(
-                    "name the column of ids with --id-column; the columns are {}",
-                    listed()
-                ),
-            )
-        })?,
-    };
-
-    let vector = match &names.vector {
-        Some(name) => Some(named(name)?),
-        None => usual(&["vector"]),
-    };
-
-    let role = |name: &&str| match *name {
-        name if name == id => ColumnRole::Id,
-        name if Some(name) == vector.as_deref() => ColumnRole::Vector,
-        "properties" => ColumnRole::Properties,
-        "vectors" | "named_vectors" => ColumnRole::Vectors,
-        name => ColumnRole::Property(name.to_owned()),
-    };
-    Ok(columns.iter().map(role).collect())
 }
 
 /// Collects the id, properties, vectors and times of one Parquet row as JSON text, and writes them as one line.

@@ -36,9 +36,9 @@ mod write;
 
 pub(crate) use cells::NonJsonValue;
 pub use columns::Columns;
-pub use foreign::{ColumnNames, ForeignReader, Input};
+pub use foreign::{ForeignReader, Input};
 pub(crate) use own_names::{ArchiveColumnRecognizer, SpecialArchiveColumn};
-pub use read::{PartReader, Rows};
+pub use read::PartReader;
 pub use write::PartWriter;
 
 use super::damaged;

@@ -238,7 +238,7 @@ mod tests {
     use parquet::file::properties::WriterProperties;
 
     use super::*;
-    use crate::format::parquet::{ColumnNames, ForeignReader};
+    use crate::format::parquet::ForeignReader;
 
     fn decoded_size(header: &[u8]) -> Option<i64> {
         parse_page_header_sizes(header).0
@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn a_page_that_claims_two_gigabytes_is_refused_before_they_are_allocated() {
-        let mut reader = ForeignReader::open(bomb(), &ColumnNames::default()).expect("a file");
+        let mut reader = ForeignReader::open(bomb()).expect("a file");
         let error = reader.next_line().expect_err("no such page");
         assert!(error.message().contains("2147483647 bytes"), "{error}");
         assert_eq!(error.kind(), Kind::Incompatible);
@@ -284,7 +284,7 @@ mod tests {
         let mut file = writer.into_inner().unwrap();
         assert_eq!(file[10..13], [0x4c, 0x15, 2], "a dictionary of one value");
         file.splice(12..13, [0xfe, 0xff, 0xff, 0xff, 0x0f]);
-        let mut reader = ForeignReader::open_as_flat_table(Bytes::from(file)).unwrap();
+        let mut reader = ForeignReader::open(Bytes::from(file)).unwrap();
         let error = reader.next_line().unwrap_err();
         assert!(error.message().contains("2147483647 values"), "{error}");
     }
@@ -298,7 +298,7 @@ mod tests {
             push_varint(&mut footer, levels as u64 + 1);
             footer.extend([&group.repeat(levels)[..], leaf, b"\x16\0\x19\x0c\0"].concat());
             let length = (footer.len() as u32).to_le_bytes();
-            ForeignReader::open_as_flat_table(Bytes::from(
+            ForeignReader::open(Bytes::from(
                 [&b"PAR1"[..], &footer, &length, b"PAR1"].concat(),
             ))
         };

@@ -7,8 +7,9 @@ use crate::job::{
     Bounds, Conflicts, Cursor, Facts, Identity, Intent, Job, JobKind, LaneId, Pass, Receipt, Spec,
     Step, Summary, Tuning, Verdict, Written,
 };
+use crate::journal::store::retained_ids::KeptBatch;
 use crate::journal::store::retained_ids::RETAINED_BATCHES;
-use crate::journal::{Entry, JobFolder, KeptBatch, Opened, StateDir, StoreKind};
+use crate::journal::{Entry, JobFolder, Opened, StateDir, StoreKind};
 use crate::model::{Key, ObjectId, Tenant};
 
 pub(in crate::journal) const LANES: u32 = 3;

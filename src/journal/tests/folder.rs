@@ -36,7 +36,6 @@ fn a_job_is_open_once_and_the_error_names_who_holds_it() {
     assert_eq!(error.kind(), Kind::Locked);
     let process = format!("process {}", std::process::id());
     assert!(error.message().contains(&process), "{error}");
-    assert_eq!(dir.remove(&id).unwrap_err().kind(), Kind::Locked);
     drop(folder);
     assert_eq!(dir.open_job(&id).unwrap().id(), &id);
 }

@@ -250,14 +250,6 @@ impl Client {
         self.expect_ok("delete a collection", &reply)
     }
 
-    /// The names of a collection's shards, sorted. They are random and new each time a collection is created. If a
-    /// shard is on no available node, the result is a transient error. The same applies if it has fewer than
-    /// `replicas` replicas, unless that is allowed.
-    pub async fn shards(&self, name: &CollectionName, replicas: usize) -> Result<Vec<String>> {
-        let shards = self.available_shards(name, replicas).await?;
-        Ok(shards.into_iter().map(|shard| shard.name).collect())
-    }
-
     /// Like [`Client::shards`], with all that the server says about them.
     pub(in crate::weaviate) async fn available_shards(
         &self,

@@ -190,11 +190,6 @@ pub fn version_numbers(text: &str) -> Option<(u32, u32)> {
     Release::from(text).version()
 }
 
-/// Adapts a definition to a server with this version.
-pub fn fit_to(definition: &Definition, version: (u32, u32)) -> Result<Fitted> {
-    Fitted::for_release(definition, version.into())
-}
-
 impl Fitted {
     /// Adapts a definition to a server of this release.
     pub(crate) fn for_release(definition: &Definition, version: Release) -> Result<Fitted> {
@@ -359,7 +354,7 @@ mod tests {
     use super::*;
 
     fn fitted(text: &str, version: (u32, u32)) -> Fitted {
-        fit_to(&Definition::parse(text.to_owned()).unwrap(), version).unwrap()
+        Fitted::for_release(&Definition::parse(text.to_owned()).unwrap(), version.into()).unwrap()
     }
 
     const PLAIN: &str = concat!(

@@ -28,8 +28,6 @@ use crate::weaviate::read::search_page::{GrpcSearchPage, PropertyBuffers, Reques
 pub enum Wanted {
     /// Properties and vectors.
     Everything,
-    /// Only the properties.
-    Properties,
     /// Only the id and the times.
     Keys,
 }
@@ -66,7 +64,6 @@ impl ReadPlan {
         // gRPC does not return expired objects, but REST still lists them.
         let has_ttl = definition.has_ttl()?;
         Ok(match wanted {
-            Wanted::Properties => ReadPlan::PropertiesOverRest,
             Wanted::Keys if has_grpc && !has_ttl => ReadPlan::KeysOverGrpc,
             Wanted::Keys => ReadPlan::KeysOverRest,
             Wanted::Everything if !has_grpc => ReadPlan::Rest,

@@ -141,9 +141,7 @@ impl ExportedCollection {
             }
             // `A_b_0000.parquet` may belong to collection `A` or `A_b`: the file itself tells.
             let file = InputFile::of(Location::new(storage, &key), &ForeignFileOptions::default())
-                .and_then(|file| {
-                    ForeignReader::open_as_flat_table(HashedInputFiles::new(vec![file]).open(0)?)
-                })
+                .and_then(|file| ForeignReader::open(HashedInputFiles::new(vec![file]).open(0)?))
                 .map_err(|error| {
                     error.within(format_args!("`{}`", storage.path(&key).display()))
                 })?;

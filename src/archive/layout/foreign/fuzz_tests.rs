@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 
 use super::{ColumnMappingOptions, EXPORT_METADATA, ForeignFileOptions, Reading};
 use crate::archive::tests::fuzz::{holding, read_whole};
-use crate::format::parquet::{ColumnNames, ForeignReader};
+use crate::format::parquet::ForeignReader;
 use crate::format::values::cells::{ValueConversion, ValueOrigin};
 use crate::format::values::json::quoted;
 use crate::format::values::{cells::VectorType, dates};
@@ -165,8 +165,7 @@ fn reader_of_parquet() -> impl FnMut(&[u8]) -> bool {
     let mut read = reader("file.parquet");
     move |input: &[u8]| {
         let file = Bytes::copy_from_slice(input.get(1..).unwrap_or_default());
-        let _ = ForeignReader::open(file.clone(), &ColumnNames::default()).map(is_short);
-        ForeignReader::open_as_flat_table(file).is_ok_and(is_short) && read(input)
+        ForeignReader::open(file).is_ok_and(is_short) && read(input)
     }
 }
 

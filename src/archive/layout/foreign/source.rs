@@ -291,7 +291,7 @@ impl MultiFileRowReader {
                 FileRowReader::Csv(Box::new(table))
             }
             InputFileFormat::Parquet => {
-                let reader = ForeignReader::open_as_flat_table(source.files.open(index)?)?;
+                let reader = ForeignReader::open(source.files.open(index)?)?;
                 self.names
                     .extend(reader.flat_table_column_names().map(str::to_owned));
                 FileRowReader::Parquet(Box::new(reader))

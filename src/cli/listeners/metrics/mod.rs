@@ -80,15 +80,9 @@ struct JobMetrics {
 }
 
 impl Metrics {
-    /// Starts the server and opens the file, if they are wanted. Fails if the address is in use, or if the file cannot
-    /// be written.
-    pub fn open(listen: Option<SocketAddr>, file: Option<&Path>, clock: Clock) -> Result<Self> {
-        let (metrics, failures) = Metrics::open_best_effort(listen, file, clock);
-        failures.into_iter().next().map_or(Ok(metrics), Err)
-    }
-
-    /// Like [`Metrics::open`], but does without a file or an address that cannot be used, and returns why.
-    pub(crate) fn open_best_effort(
+    /// Starts the server and opens the file, if they are wanted. Does without a file or an address that cannot be used, and
+    /// returns why.
+    pub(crate) fn open(
         listen: Option<SocketAddr>,
         file: Option<&Path>,
         clock: Clock,
@@ -314,7 +308,7 @@ mod tests {
 
     #[test]
     fn a_resumed_job_continues_its_counters_and_late_events_never_reduce_them() {
-        let metrics = Metrics::open(None, None, ManualClock::default().clock()).unwrap();
+        let metrics = Metrics::open(None, None, ManualClock::default().clock()).0;
         start(&metrics, Some(300), 100);
         commit(&metrics, 300);
         commit(&metrics, 200);
@@ -334,7 +328,7 @@ mod tests {
 
     #[test]
     fn the_objects_of_an_unfinished_file_are_counted_once() {
-        let metrics = Metrics::open(None, None, ManualClock::default().clock()).unwrap();
+        let metrics = Metrics::open(None, None, ManualClock::default().clock()).0;
         let objects = || {
             lines(
                 &metrics.numbers.to_open_metrics_text(),
@@ -353,7 +347,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("elysiactl.prom");
         let hands = ManualClock::default();
-        let run = || Metrics::open(None, Some(&path), hands.clock()).unwrap();
+        let run = || Metrics::open(None, Some(&path), hands.clock()).0;
         let read = || std::fs::read_to_string(&path).unwrap();
 
         let first = run();
@@ -391,8 +385,8 @@ mod tests {
     fn a_file_of_somebody_else_and_a_missing_folder_are_refused() {
         let folder = tempfile::tempdir().unwrap();
         let open = |path: &Path| {
-            let opened = Metrics::open(None, Some(path), ManualClock::default().clock());
-            opened.map(drop).unwrap_err()
+            let (_, mut failures) = Metrics::open(None, Some(path), ManualClock::default().clock());
+            failures.remove(0)
         };
         let path = folder.path().join("notes");
         std::fs::write(&path, "mine\n").unwrap();

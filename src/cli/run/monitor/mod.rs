@@ -159,7 +159,7 @@ fn attach_requested_metrics(args: &MonitoringArgs, screen: &mut Screen) {
         return;
     }
     let file = args.metrics_file.as_deref();
-    let (metrics, failures) = Metrics::open_best_effort(args.metrics_listen, file, Clock::system());
+    let (metrics, failures) = Metrics::open(args.metrics_listen, file, Clock::system());
     for failure in failures {
         screen.warn_despite_quiet(&format!("the job runs without these metrics: {failure}"));
     }

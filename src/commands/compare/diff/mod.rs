@@ -52,7 +52,7 @@ pub(crate) use end::InspectedCollection;
 pub(crate) use late_writes::{LATE, LackingObjects, LackingPart, SLOWEST_WRITE};
 pub use live::verify_live;
 pub(crate) use live::{as_target_error, verify_live_with_replicas};
-pub use report::{Change, Comparison, Counts, Difference, EndTally, MAX_LISTED_PARTS};
+pub use report::{Change, Comparison, Counts, Difference, EndTally};
 pub(crate) use surplus::SurveyFiles;
 pub(crate) use undone::{OwnWrites, UndoneObjects, UndoneWrites};
 
