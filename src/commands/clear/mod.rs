@@ -127,25 +127,19 @@ pub(super) fn job_identity_of_clear(request: &ClearOptions, method: ClearMethod)
     })
 }
 
-/// Clears one collection as a job. `confirmed` is the plan that the user has already confirmed, if the caller has shown
-/// one and asked.
+/// Clears one collection as a job.
 pub(super) fn clear<'a>(
     driver: &'a Driver<'a>,
     server: &'a Server,
     request: &'a ClearOptions,
-    confirmed: Option<ClearPlan>,
 ) -> OperationFuture<'a, Outcome> {
     Box::pin(async move {
         let mut operation = ClearOperation {
             session: driver.session,
             server,
             request,
-            client: match &confirmed {
-                Some(plan) => plan.client.clone(),
-                None => server.new_client(Role::Target)?,
-            },
+            client: server.new_client(Role::Target)?,
             key: job_identity_of_clear(request, ClearMethod::Auto),
-            confirmed,
             is_unloaded: false,
         };
         if request.is_removal {
@@ -161,7 +155,6 @@ struct ClearOperation<'a> {
     request: &'a ClearOptions,
     client: Arc<Client>,
     key: Identity,
-    confirmed: Option<ClearPlan>,
     /// True if the plan removes a collection that the server has not loaded.
     is_unloaded: bool,
 }
@@ -211,52 +204,45 @@ impl Operation for ClearOperation<'_> {
     }
 
     async fn plan(&mut self, earlier: Option<&Earlier>) -> Result<ClearPlan> {
-        let mut plan = match self.confirmed.take() {
-            Some(plan) => plan,
-            None => {
-                let plan = match plan_clear(self.session, &self.client, self.request, earlier).await
-                {
-                    Err(error) if self.request.is_removal && error.unloaded().is_some() => {
-                        self.is_unloaded = true;
-                        let plan = unloaded::plan_unloaded_collection_removal(
-                            self.session,
-                            &self.client,
-                            self.request,
-                            &error,
-                        );
-                        Box::pin(plan).await?
-                    }
-                    plan => plan.map_err(|error| {
-                        let error = mention_earlier_deletions(error, earlier);
-                        SafetyBackup::with_way_to_end_unfinished(
-                            error,
-                            self.session,
-                            self.request.collection.as_str(),
-                            self.request.backup_to.as_deref(),
-                        )
-                    })?,
-                };
+        let mut plan = match plan_clear(self.session, &self.client, self.request, earlier).await {
+            Err(error) if self.request.is_removal && error.unloaded().is_some() => {
+                self.is_unloaded = true;
+                let plan = unloaded::plan_unloaded_collection_removal(
+                    self.session,
+                    &self.client,
+                    self.request,
+                    &error,
+                );
+                Box::pin(plan).await?
+            }
+            plan => plan.map_err(|error| {
+                let error = mention_earlier_deletions(error, earlier);
+                SafetyBackup::with_way_to_end_unfinished(
+                    error,
+                    self.session,
+                    self.request.collection.as_str(),
+                    self.request.backup_to.as_deref(),
+                )
+            })?,
+        };
 
-                self.session.show_plan(&plan.plan);
-                if plan.clears_inactive_tenants {
-                    self.session.warn(&format!(
-                        "backups with --skip-inactive do not see deletions in inactive tenants of \
+        self.session.show_plan(&plan.plan);
+        if plan.clears_inactive_tenants {
+            self.session.warn(&format!(
+                "backups with --skip-inactive do not see deletions in inactive tenants of \
                          `{}`, so a restore brings their objects back until a backup with \
                          --activate-tenants has read them",
-                        self.request.collection
-                    ));
-                }
-                if plan.method == ClearMethod::Recreate
-                    && !self.request.delete_schema
-                    && plan.found.is_there
-                    && let Some(warning) =
-                        Box::pin(compression::lost_compression_warning(&plan.live)).await?
-                {
-                    self.session.warn(&warning);
-                }
-                plan
-            }
-        };
+                self.request.collection
+            ));
+        }
+        if plan.method == ClearMethod::Recreate
+            && !self.request.delete_schema
+            && plan.found.is_there
+            && let Some(warning) =
+                Box::pin(compression::lost_compression_warning(&plan.live)).await?
+        {
+            self.session.warn(&warning);
+        }
 
         // A resumed job uses the archive that it made before it started to delete, whatever this attempt asks for.
         if let Some(earlier) = earlier.filter(|it| it.will_be_resumed()) {

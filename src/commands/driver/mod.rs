@@ -47,8 +47,8 @@ pub(super) struct Driver<'a> {
     pub request: &'a Request,
     /// Whether an unfinished job with the same source and target is refused, resumed or started over.
     pub unfinished: Unfinished,
-    /// Asks the user to confirm risky plans. `None` if the caller has already asked its own questions.
-    pub confirm: Option<&'a dyn Confirm>,
+    /// Asks the user to confirm risky plans.
+    pub confirm: &'a dyn Confirm,
     /// The id of the run (one command over several collections) that the jobs belong to, if there is one.
     pub run: Option<&'a JobId>,
     /// True if the user resumes a job or a run by its id, and so has not seen the plan again.
@@ -64,13 +64,13 @@ pub(super) struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    /// Creates a driver for a single job that belongs to no run and asks the user no questions.
-    pub fn new(session: &'a Session, request: &'a Request) -> Self {
+    /// Creates a driver for a single job that belongs to no run.
+    pub fn new(session: &'a Session, request: &'a Request, confirm: &'a dyn Confirm) -> Self {
         Driver {
             session,
             request,
             unfinished: session.unfinished,
-            confirm: None,
+            confirm,
             run: None,
             is_resumed_by_id: false,
             enclosing_work: None,
@@ -206,7 +206,7 @@ impl<'a> Driver<'a> {
                         .notice(Notice::Resuming(&earlier.state.job, attempts));
                     attempted.push(earlier.state.job.clone());
                 }
-                if earlier.fate == Fate::Restarts && self.confirm.is_some() {
+                if earlier.fate == Fate::Restarts {
                     let questions = Box::pin(operation.questions_before_restart(earlier)).await?;
                     self.ask_for_confirmation(&questions).await?;
                 }
@@ -320,9 +320,6 @@ impl<'a> Driver<'a> {
         earlier: Option<&Earlier>,
     ) -> Result<()> {
         let resumed = earlier.filter(|it| self.is_resumed_by_id && it.will_be_resumed());
-        if self.confirm.is_none() && resumed.is_none() {
-            return Ok(());
-        }
         let questions = Box::pin(operation.questions_to_confirm(plan, earlier)).await?;
         if let Some(earlier) = resumed
             && !questions.is_empty()
@@ -339,14 +336,11 @@ impl<'a> Driver<'a> {
     /// Asks the user each question, and fails unless every answer is yes. If nobody is there to answer, all questions
     /// are still shown, and the error combines the hints of all refusals.
     pub async fn ask_for_confirmation(&self, questions: &[Question]) -> Result<()> {
-        let Some(confirm) = self.confirm else {
-            return Ok(());
-        };
         let mut refusal = None;
         let mut hints = BTreeSet::new();
         for question in questions {
-            match confirm.confirm(question).await {
-                Err(error) if error.kind() == Kind::Declined && !confirm.can_ask() => {
+            match self.confirm.confirm(question).await {
+                Err(error) if error.kind() == Kind::Declined && !self.confirm.can_ask() => {
                     hints.extend(error.hint().map(str::to_owned));
                     refusal.get_or_insert(error);
                 }

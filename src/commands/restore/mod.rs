@@ -157,7 +157,7 @@ pub(super) fn restore<'a>(
         let mut operation = RestoreOperation::open_archives(session, server, requests.to_vec())?;
         // The answer to this question changes how the files are read, and so the identity of the job. Therefore it is
         // asked first.
-        if driver.confirm.is_some_and(|it| it.can_ask()) && !session.is_dry_run {
+        if driver.confirm.can_ask() && !session.is_dry_run {
             let questions = operation.questions_about_missing_properties_key().await?;
             driver.ask_for_confirmation(&questions).await?;
             if !questions.is_empty() {

@@ -100,9 +100,8 @@ impl Caller {
         Box::pin(async move {
             let session = request.limits.session_with_limits(&self.session);
             let driver = Driver {
-                confirm: Some(&*self.confirm),
                 is_resumed_by_id: !matches!(named, NamedBy::Options),
-                ..Driver::new(&session, request)
+                ..Driver::new(&session, request, &*self.confirm)
             };
             let mut outcomes = Outcomes::default();
             for left_out in &request.left_out {
@@ -512,7 +511,7 @@ async fn run_collection_job(
             .await?;
             backup::take_turn(driver, server, &options, storage, follow).await
         }
-        Work::Clear(all) => clear::clear(driver, server, &all[number], None)
+        Work::Clear(all) => clear::clear(driver, server, &all[number])
             .await
             .map(TurnEnd::Done),
         Work::Drill(all) => restore::drill::run_drill(driver, server, &all[number])
