@@ -145,7 +145,7 @@ fn commit(criterion: &mut Criterion) {
             identity: Identity::of(JobKind::Backup, "A", "/b"),
             tuning: Tuning::default(),
         };
-        let job = state.create_with(&spec, kind, |_| Ok(())).expect("a job");
+        let job = state.create(&spec, kind).expect("a job");
         let mut store = job.open_store().expect("a journal").store;
         let mut seq = 0;
         group.bench_function(kind.to_string(), |bencher| {

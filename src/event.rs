@@ -3,8 +3,8 @@
 //! Progress bars, JSON output, log files and crash tests are all listeners. Everything that is reported as done is
 //! committed.
 //!
-//! A *notice* is like an event, but only the program's own display and the history of a job get it, because the list of
-//! events is released.
+//! A *notice* is like an event, but only the program's own display and the history of a job get it, because other
+//! programs match every variant of [`Event`].
 
 use std::time::Duration;
 
@@ -230,7 +230,7 @@ pub enum Event<'a> {
     },
 }
 
-/// What the program's own display and the history of a job need besides the events, whose list is released and closed.
+/// What the program's own display and the history of a job need besides the events, to which none may be added.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]

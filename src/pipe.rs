@@ -71,7 +71,6 @@ pub trait Visit {
     fn end(&mut self) -> Result<()>;
 
     /// Stands for [`Visit::property`] if the value could not be converted to the type of the property.
-    #[doc(hidden)]
     fn misfit(&mut self, name: &str, json: &str, _reason: &str) -> Result<()> {
         self.property(name, json)
     }

@@ -67,6 +67,7 @@ pub mod storage {
 
 pub mod weaviate {
     pub use crate::weaviate::{
-        Client, CollectionSource, GrpcMethod, ReadPlan, Role, ShardStatus, definitions_match,
+        Client, CollectionSource, GrpcMethod, ReadPlan, Replicas, Role, ShardStatus,
+        definitions_match,
     };
 }

@@ -30,14 +30,10 @@ pub struct CollectionRow {
     pub tenants: Option<usize>,
     /// The names of the collection's vectors, separated by commas; the unnamed vector is listed as "unnamed".
     pub vectors: String,
-}
-
-/// A collection in the list, with the figures that [`CollectionRow`] lacks.
-pub(crate) struct CollectionDetails {
-    pub row: CollectionRow,
     /// The number of tenants that are not active, and whose objects are therefore not counted; `None` for a collection
     /// without tenants.
     pub inactive_tenants: Option<usize>,
+    /// The replication factor.
     pub replicas: usize,
     /// The number of shards, where each tenant is one; `None` if the server does not tell.
     pub shards: Option<u64>,
@@ -50,22 +46,13 @@ pub(crate) fn names_alias(word: &str, aliases: Option<&[String]>) -> bool {
     !is_pattern(word) && aliases.into_iter().flatten().any(|it| is_meant(word, it))
 }
 
-/// All collections of a server, sorted by name.
+/// Lists the collections that `patterns` select (all, if there is no pattern), each with its numbers of objects,
+/// tenants, replicas and shards. Also returns the names of all collections of the server.
 pub async fn list_collections(
     session: &Session,
     connection: &Connection,
-) -> Result<Vec<CollectionRow>> {
-    let (all, _) = list_collection_details(session, connection, &[]).await?;
-    Ok(all.into_iter().map(|details| details.row).collect())
-}
-
-/// Lists the collections that `patterns` select (all, if there is no pattern), each with its numbers of objects,
-/// tenants, replicas and shards. Also returns the names of all collections of the server.
-pub(crate) async fn list_collection_details(
-    session: &Session,
-    connection: &Connection,
     patterns: &[String],
-) -> Result<(Vec<CollectionDetails>, Vec<CollectionName>)> {
+) -> Result<(Vec<CollectionRow>, Vec<CollectionName>)> {
     let client = Client::new(connection, Role::Source)?;
     lookup::connect_and_check_version(session, &client).await?;
     client.stop_waiting_for_shards();
@@ -85,7 +72,7 @@ pub(crate) async fn list_collection_details(
         let selects =
             |it: &String| is_meant(it, name.as_str()) || names_alias(it, aliases.as_deref());
         if patterns.is_empty() || patterns.iter().any(selects) {
-            rows.push(read_collection_details(session, &client, &definition, aliases).await?);
+            rows.push(read_collection_row(session, &client, &definition, aliases).await?);
             lookup::warn_if_counting_by_listing(session, &client);
         }
         names.push(name);
@@ -142,12 +129,12 @@ pub fn add_referenced(names: &mut Vec<CollectionName>, all: &[Definition]) -> Re
     Ok(())
 }
 
-async fn read_collection_details(
+async fn read_collection_row(
     session: &Session,
     client: &Client,
     definition: &Definition,
     aliases: Option<Vec<String>>,
-) -> Result<CollectionDetails> {
+) -> Result<CollectionRow> {
     let name = definition.name()?;
     let vectors = definition.vectors()?;
     let mut words: Vec<String> = if vectors.has_legacy {
@@ -179,13 +166,11 @@ async fn read_collection_details(
     };
 
     let shards = definition.value()?["shardingConfig"]["desiredCount"].as_u64();
-    Ok(CollectionDetails {
-        row: CollectionRow {
-            name,
-            count,
-            tenants,
-            vectors: words.join(", "),
-        },
+    Ok(CollectionRow {
+        name,
+        count,
+        tenants,
+        vectors: words.join(", "),
         inactive_tenants,
         replicas: definition.replicas()?,
         shards: tenants.map(|tenants| tenants as u64).or(shards),

@@ -40,18 +40,16 @@ pub(crate) use backup::{
     check_destination_not_vanished, check_destination_of_profile, mark_as_backup_destination,
 };
 pub(crate) use check::{CheckReport, check_indexes};
-pub(crate) use collections::{
-    CollectionDetails, create_from_schema, list_collection_details, names_alias,
-    show_collection_or_alias, summarise_schema,
-};
 pub use collections::{
     CollectionRow, add_referenced, create_collection, definitions, definitions_in,
     list_collections, show_collection,
 };
+pub(crate) use collections::{
+    create_from_schema, names_alias, show_collection_or_alias, summarise_schema,
+};
 pub use compare::diff::{
     Change, Comparison, DiffRequest, Difference, End, EndTally, diff, verify_live,
 };
-pub(crate) use compare::diff::{diff_with_replica_options, verify_live_with_replicas};
 pub use compare::verify::archive::{reseal, salvage, verify};
 pub use demo::demo;
 pub(crate) use driver::checkpoint::fetch_checkpoint_logs;
@@ -61,14 +59,14 @@ pub(crate) use driver::partitioned::{
     delete_jobless_logs, list_partitioned_job_logs, sum_up_share_progress,
 };
 pub(crate) use inventory::{
-    ArchiveChoice, ArchiveFate, CheckedCollection, CheckedScope, ChosenArchives, ListedRun,
-    OlderCopy, StandIns, WantedState, check_freshness_of_collections, choose_archives,
-    find_archives_and_stand_ins, find_exactly_with_stand_ins, format_to_minute, list_drills,
-    list_runs, plan_deleted_collections_prune, quoted, substitute_user_chosen_archives,
+    ArchiveChoice, ArchiveFate, CheckedScope, ChosenArchives, Freshness, ListedRun, OlderCopy,
+    StandIns, WantedState, check_fresh, choose_archives, find_archives_and_stand_ins,
+    find_exactly_with_stand_ins, format_to_minute, list_drills, list_runs,
+    plan_deleted_collections_prune, quoted, substitute_user_chosen_archives,
 };
 pub use inventory::{
-    Archived, Fate, Freshness, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Verdict,
-    check_fresh, list_archives, plan_prune, prune, show_archive,
+    Archived, Fate, Listing, PrunePlan, PruneRequest, PrunedArchives, Scope, Verdict,
+    list_archives, plan_prune, prune, show_archive,
 };
 pub(crate) use inventory::{
     accept_losses, as_loss_of_last_archive, find_newest_archives, is_pruned_archive,

@@ -303,22 +303,13 @@ impl StateDir {
         Ok(sort_oldest_first(jobs))
     }
 
-    /// Creates a job with its first `state.json`, durable and locked.
+    /// Creates a job with nothing but its first `state.json`, for tests.
     pub fn create(&self, spec: &Spec, store: StoreKind) -> Result<JobFolder> {
-        self.create_with(spec, store, |_| Ok(()))
+        self.create_job_with_notes(spec, store, |_| (), |_| Ok(()))
     }
 
-    /// Creates a job with the files that `fill` writes into its folder. A crash leaves the complete job or none.
-    pub fn create_with(
-        &self,
-        spec: &Spec,
-        store: StoreKind,
-        fill: impl FnOnce(&JobFolder) -> Result<()>,
-    ) -> Result<JobFolder> {
-        self.create_job_with_notes(spec, store, |_| (), fill)
-    }
-
-    /// Creates a job like [`StateDir::create_with`], and lets `note` change its first state before that is written.
+    /// Creates a job, durable and locked, with the files that `fill` writes into its folder. `note` may change its first
+    /// state before that is written. A crash leaves the complete job or none.
     pub(crate) fn create_job_with_notes(
         &self,
         spec: &Spec,

@@ -214,7 +214,6 @@ pub trait Handle: Send + Sync {
 
     /// A text that changes when the object is written, such as its length and its time; `None` if the storage has none.
     /// A local file reports its present state, and an object of a store its state when it was opened.
-    #[doc(hidden)]
     fn version(&self) -> Result<Option<String>> {
         Ok(None)
     }

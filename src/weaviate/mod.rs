@@ -72,7 +72,7 @@ pub use references::{
     without_references,
 };
 pub(crate) use replicas::gap::CountRound;
-pub(crate) use replicas::options::{Consistency, Replicas};
+pub use replicas::options::{Consistency, Replicas};
 pub(crate) use replicas::spread::ObjectChangeKind;
 pub(crate) use replicas::state::Evidence;
 pub(crate) use write::lookout::ConcurrentWriteLookout;

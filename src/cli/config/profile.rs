@@ -63,7 +63,7 @@ pub struct HookSettings {
 
 /// One profile. Relative paths start at the folder of config.toml, and `~/` at the home folder.
 #[derive(Clone, Default)]
-pub(crate) struct ProfileSettings {
+pub(crate) struct Profile {
     pub url: Option<String>,
     pub grpc_url: Option<String>,
     /// The addresses of the nodes of the profile's cluster.
@@ -92,7 +92,7 @@ pub(crate) fn load_profile_and_names(
     path: &Path,
     name: &str,
     environment: &Environment,
-) -> Result<(Option<ProfileSettings>, Vec<String>)> {
+) -> Result<(Option<Profile>, Vec<String>)> {
     let text = match environment.read_settings_file(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -118,7 +118,7 @@ struct ConfigFileParser<'a> {
 }
 
 impl ConfigFileParser<'_> {
-    fn parse_profiles(&self) -> Result<Vec<(String, ProfileSettings)>> {
+    fn parse_profiles(&self) -> Result<Vec<(String, Profile)>> {
         // The parser's own message quotes the line, which may contain a secret.
         let table: Table = self.text.parse().map_err(|error: toml::de::Error| {
             let line = error
@@ -142,7 +142,7 @@ impl ConfigFileParser<'_> {
             .collect()
     }
 
-    fn parse_profile(&self, name: &str, value: &Value) -> Result<ProfileSettings> {
+    fn parse_profile(&self, name: &str, value: &Value) -> Result<Profile> {
         let table = value
             .as_table()
             .ok_or_else(|| self.wrong_type_error(name, "a table"))?;
@@ -166,7 +166,7 @@ impl ConfigFileParser<'_> {
             index_key: self.read_path_value(table, "index_key")?,
         };
 
-        Ok(ProfileSettings {
+        Ok(Profile {
             url: self.read_string_value(table, "url")?,
             grpc_url: self.read_string_value(table, "grpc_url")?,
             node_urls: self.read_string_or_list(table, "node_urls")?.collect(),
@@ -399,7 +399,7 @@ impl ConfigFileParser<'_> {
 mod tests {
     use super::*;
 
-    fn read_text(text: &str, name: &str) -> Result<(Option<ProfileSettings>, Vec<String>)> {
+    fn read_text(text: &str, name: &str) -> Result<(Option<Profile>, Vec<String>)> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.toml");
         std::fs::write(&path, text).unwrap();

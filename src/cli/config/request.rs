@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::address::Address;
-use super::profile::ProfileSettings;
+use super::profile::Profile;
 use super::{Origin, Purpose, Sourced};
 use crate::cli::flags::Environment;
 use crate::cli::flags::globals::ConnectionArgs;
@@ -40,7 +40,7 @@ pub struct OfJob {
 /// The profile in use, with its address.
 pub(super) struct ChosenProfile {
     pub(super) name: Sourced<String>,
-    pub(super) profile: ProfileSettings,
+    pub(super) profile: Profile,
     pub(super) address: Option<Address>,
 }
 

@@ -1,7 +1,7 @@
 //! Collects the sources of the settings: the profile, the URL, and the settings of weaviate-cli.
 
 use super::address::Address;
-use super::profile::{self, ProfileSettings};
+use super::profile::{self, Profile};
 use super::request::{ChosenProfile, Request};
 use super::sources::SettingSources;
 use super::weaviate_cli::{self, WeaviateCliSettings};
@@ -107,7 +107,7 @@ fn refuse_ambiguous_server(
 pub(crate) fn find_named_or_default_profile(
     name: Option<&str>,
     environment: &Environment,
-) -> Result<Option<ProfileSettings>> {
+) -> Result<Option<Profile>> {
     Ok(find_profile_and_names(name.unwrap_or(DEFAULT_PROFILE), environment)?.0)
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn find_named_or_default_profile(
 pub(crate) fn require_profile_if_named(
     name: Option<&str>,
     environment: &Environment,
-) -> Result<ProfileSettings> {
+) -> Result<Profile> {
     match (
         find_profile_and_names(name.unwrap_or(DEFAULT_PROFILE), environment)?,
         name,
@@ -129,7 +129,7 @@ pub(crate) fn require_profile_if_named(
 fn find_profile_and_names(
     name: &str,
     environment: &Environment,
-) -> Result<(Option<ProfileSettings>, Vec<String>)> {
+) -> Result<(Option<Profile>, Vec<String>)> {
     match places::config_file(environment) {
         Some(path) => profile::load_profile_and_names(&path, name, environment),
         None => Ok((None, Vec::new())),

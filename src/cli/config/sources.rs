@@ -6,7 +6,7 @@ use secrecy::SecretString;
 
 use super::address::Address;
 use super::key_scope::KeyScope;
-use super::profile::ProfileSettings;
+use super::profile::Profile;
 use super::request::{ChosenProfile, Request};
 use super::secrets::{Credential, Header};
 use super::weaviate_cli::WeaviateCliSettings;
@@ -133,7 +133,7 @@ impl<'a> SettingSources<'a> {
         &self,
         flag: &'static str,
         typed: &Option<PathBuf>,
-        of_profile: impl Fn(&ProfileSettings) -> &Option<PathBuf>,
+        of_profile: impl Fn(&Profile) -> &Option<PathBuf>,
     ) -> Option<Sourced<PathBuf>> {
         if let Some(path) = typed {
             return Some(Sourced {
@@ -426,7 +426,7 @@ impl<'a> SettingSources<'a> {
 }
 
 fn profile_credential(chosen: &ChosenProfile) -> Result<Option<Credential>> {
-    let ProfileSettings {
+    let Profile {
         api_key_file,
         api_key_command,
         token_file,

@@ -85,11 +85,9 @@ pub trait Listener: Reporter {
 
     /// Tells the listener that a server outage has begun or ended, that the next job has many collections, or how long
     /// a finished job took in all its attempts.
-    #[doc(hidden)]
     fn news(&self, _: &News) {}
 
     /// Receives the result of each collection of the command, and the id of its run.
-    #[doc(hidden)]
     fn results(&self, _: Option<&JobId>, _: &[CollectionResult]) {}
 
     /// Called at the end of the run, after the last event. Fails only if data could not be written.

@@ -70,9 +70,8 @@ const JSON_MEMBERS: [&str; 7] = [
 ];
 
 /// The values for [`JSON_MEMBERS`]. For people, a count that lacks inactive tenants has a mark.
-fn collection_row_cells(details: &commands::CollectionDetails, is_json: bool) -> [Value; 7] {
-    let row = &details.row;
-    let (objects, tenants) = match (row.count, row.tenants, details.inactive_tenants) {
+fn collection_row_cells(row: &commands::CollectionRow, is_json: bool) -> [Value; 7] {
+    let (objects, tenants) = match (row.count, row.tenants, row.inactive_tenants) {
         (Some(count), Some(tenants), Some(inactive @ 1..)) if !is_json => (
             format!("{}+", grouped(count)).into(),
             format!(
@@ -89,14 +88,14 @@ fn collection_row_cells(details: &commands::CollectionDetails, is_json: bool) ->
         objects,
         tenants,
         row.vectors.as_str().into(),
-        details.replicas.into(),
-        details.shards.into(),
-        details.inactive_tenants.into(),
+        row.replicas.into(),
+        row.shards.into(),
+        row.inactive_tenants.into(),
     ]
 }
 
-fn aliases_cell(details: &commands::CollectionDetails, is_json: bool) -> Value {
-    match &details.aliases {
+fn aliases_cell(row: &commands::CollectionRow, is_json: bool) -> Value {
+    match &row.aliases {
         Some(aliases) if is_json => aliases.clone().into(),
         Some(aliases) if !aliases.is_empty() => aliases.join(", ").into(),
         _ => Value::Null,
@@ -106,13 +105,11 @@ fn aliases_cell(details: &commands::CollectionDetails, is_json: bool) -> Value {
 async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
     let connection = run.connect(Purpose::Read)?.connection;
     let session = run.read_only_session()?;
-    let (rows, names) =
-        commands::list_collection_details(&session, &connection, &args.names).await?;
+    let (rows, names) = commands::list_collections(&session, &connection, &args.names).await?;
     let missing = args.names.iter().find(|pattern| {
         let is_there = |name: &CollectionName| is_meant(pattern, name.as_str());
-        let has_alias = |details: &commands::CollectionDetails| {
-            commands::names_alias(pattern, details.aliases.as_deref())
-        };
+        let has_alias =
+            |row: &commands::CollectionRow| commands::names_alias(pattern, row.aliases.as_deref());
         !names.iter().any(is_there) && !rows.iter().any(has_alias)
     });
     let output = &run.line.output;
@@ -122,14 +119,12 @@ async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
         (false, _) => &COLUMNS[..],
     };
     // People see the column only if it has an entry.
-    let mut aliases = rows
-        .iter()
-        .flat_map(|details| details.aliases.iter().flatten());
+    let mut aliases = rows.iter().flat_map(|row| row.aliases.iter().flatten());
     let shows_aliases = output.json || aliases.next().is_some();
     let heading = [columns, &["aliases"][..usize::from(shows_aliases)]].concat();
-    let cells = |details: &commands::CollectionDetails| {
-        let mut cells = collection_row_cells(details, output.json)[..columns.len()].to_vec();
-        cells.extend(shows_aliases.then(|| aliases_cell(details, output.json)));
+    let cells = |row: &commands::CollectionRow| {
+        let mut cells = collection_row_cells(row, output.json)[..columns.len()].to_vec();
+        cells.extend(shows_aliases.then(|| aliases_cell(row, output.json)));
         cells
     };
     let rows: Vec<Vec<Value>> = rows.iter().map(cells).collect();

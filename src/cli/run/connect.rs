@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::super::config::address::Address;
-use super::super::config::profile::ProfileSettings;
+use super::super::config::profile::Profile;
 use super::super::config::secrets::Credential;
 use super::super::config::{
     self, KeyScope, OfJob, Origin, Purpose, Request, Settings, Sourced, places,
@@ -376,7 +376,7 @@ pub(super) fn journal_store(environment: &Environment) -> Result<StoreKind> {
 pub(super) fn setting_rows_with_origins(
     globals: &GlobalConnectionFlags,
     environment: &Environment,
-    profile: &ProfileSettings,
+    profile: &Profile,
 ) -> Result<Vec<Vec<String>>> {
     let settings = resolve_settings(globals, environment, Purpose::Read, None)?;
     let mut rows = config::settings_rows(

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use super::CommandContext;
-use crate::cli::config::profile::ProfileSettings;
+use crate::cli::config::profile::Profile;
 use crate::cli::flags::{Environment, env_file};
 use crate::commands::quoted;
 use crate::error::{IoContext as _, Result};
@@ -33,10 +33,7 @@ pub(super) struct CrontabLines {
 }
 
 /// The lines for a backup with this profile every night, and for a check every morning.
-pub(super) fn build_crontab_lines(
-    run: &CommandContext,
-    profile: &ProfileSettings,
-) -> Result<CrontabLines> {
+pub(super) fn build_crontab_lines(run: &CommandContext, profile: &Profile) -> Result<CrontabLines> {
     let flags = [
         run.profile_flags(),
         run.flags_to_repeat("transport timeout"),
@@ -103,7 +100,7 @@ pub(super) fn address_variable(environment: &Environment) -> Option<&'static str
 }
 
 /// The `NAME=VALUE` assignments that a crontab line needs, each followed by a space.
-fn variable_assignments(run: &CommandContext, profile: &ProfileSettings) -> String {
+fn variable_assignments(run: &CommandContext, profile: &Profile) -> String {
     let environment = &run.environment;
     let of_shell = |name| Some((name, env_file::variable_from_shell(environment, name)?));
     let mut all = Vec::new();

@@ -18,8 +18,7 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::request::{DrillSettings, LeftOut, Work};
 use crate::commands::{
-    self, ArchiveChoice, Archived, CheckedCollection, DrillResult, Scope, Session,
-    run_on_blocking_thread,
+    self, ArchiveChoice, Archived, DrillResult, Freshness, Scope, Session, run_on_blocking_thread,
 };
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
@@ -234,14 +233,9 @@ impl DrillHistory {
         marks.rfind(|it| it.archive == entry.file && it.seal == entry.seal)
     }
 
-    fn last_of_collection(&self, found: &CheckedCollection) -> Option<&DrillMark> {
-        let CheckedCollection {
-            freshness,
-            archived,
-            ..
-        } = found;
-        let mut own = self.0.iter().filter(|it| it.cluster == freshness.cluster);
-        own.rfind(|it| it.collection == freshness.collection || archived.contains(&it.collection))
+    fn last_of_collection(&self, found: &Freshness) -> Option<&DrillMark> {
+        let mut own = self.0.iter().filter(|it| it.cluster == found.cluster);
+        own.rfind(|it| it.collection == found.collection || found.archived.contains(&it.collection))
     }
 }
 
@@ -267,14 +261,14 @@ impl RecentDrillRequirement {
         self.max_age.map_or(&[], |_| &["drill"])
     }
 
-    pub fn last_drill_json_values(&self, found: &CheckedCollection) -> Vec<Value> {
+    pub fn last_drill_json_values(&self, found: &Freshness) -> Vec<Value> {
         Vec::from_iter(
             self.max_age
                 .map(|_| drill_record_as_json(self.drills.last_of_collection(found))),
         )
     }
 
-    pub fn last_drill_cells(&self, found: &CheckedCollection) -> Vec<String> {
+    pub fn last_drill_cells(&self, found: &Freshness) -> Vec<String> {
         Vec::from_iter(
             self.max_age
                 .map(|_| drill_record_cell(self.drills.last_of_collection(found))),
@@ -282,11 +276,11 @@ impl RecentDrillRequirement {
     }
 
     /// Fails unless the last drill of every collection has passed, recently enough.
-    pub fn check(&self, all: &[CheckedCollection], now: Timestamp) -> Result<()> {
+    pub fn check(&self, all: &[Freshness], now: Timestamp) -> Result<()> {
         let Some(max_age) = self.max_age else {
             return Ok(());
         };
-        let fault = |found: &CheckedCollection| {
+        let fault = |found: &Freshness| {
             let why = match self.drills.last_of_collection(found) {
                 None => "was never drilled".to_owned(),
                 Some(last) if !last.is_passed() => "has not passed its last drill".to_owned(),
@@ -296,7 +290,7 @@ impl RecentDrillRequirement {
                 }
                 Some(_) => return None,
             };
-            Some(format!("`{}` {why}", found.freshness.collection))
+            Some(format!("`{}` {why}", found.collection))
         };
         let faults: Vec<String> = all.iter().filter_map(fault).collect();
         if faults.is_empty() {

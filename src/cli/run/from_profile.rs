@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::CommandContext;
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::{BackupTable, RETENTION_KEYS, flag_name_for_key};
-use crate::cli::config::profile::ProfileSettings;
+use crate::cli::config::profile::Profile;
 use crate::cli::config::{find_named_or_default_profile, places, require_profile_if_named};
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::draft::DraftCommandLine;
@@ -362,7 +362,7 @@ fn normalised_destination(typed: &str) -> Option<String> {
 /// The message that a flag or a variable names another server than the profile; `None` if none does.
 fn server_mismatch_message(
     draft: &DraftCommandLine<'_>,
-    profile: &ProfileSettings,
+    profile: &Profile,
     environment: &Environment,
 ) -> Result<Option<String>> {
     let set = env_file::ADDRESSES

@@ -11,7 +11,7 @@ use crate::archive::encryption::{encrypt_for, keyring};
 use crate::cli::config::address::Address;
 use crate::cli::config::backups::RETENTION_KEYS;
 use crate::cli::config::edit::ProfileEdit;
-use crate::cli::config::profile::ProfileSettings;
+use crate::cli::config::profile::Profile;
 use crate::cli::config::{DEFAULT_PROFILE, Origin, Purpose, Settings, require_profile_if_named};
 use crate::cli::confirm::Input;
 use crate::cli::flags::Environment;
@@ -93,7 +93,7 @@ pub(super) async fn run(run: &CommandContext, args: &InitArgs) -> Result<Command
 fn choose_archive_destination(
     run: &CommandContext,
     args: &InitArgs,
-    before: &ProfileSettings,
+    before: &Profile,
     input: &Input,
 ) -> Result<String> {
     let known = before.backup.as_ref().and_then(|it| it.text("output"));
@@ -163,7 +163,7 @@ fn print_saved_profile(
     run: &CommandContext,
     name: &str,
     path: &Path,
-    written: ProfileSettings,
+    written: Profile,
 ) -> Result<()> {
     let cron::CrontabLines { status, backup } = cron::build_crontab_lines(run, &written)?;
     let table = written.backup.unwrap_or_default();

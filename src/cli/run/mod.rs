@@ -47,7 +47,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::config::profile::ProfileSettings;
+use super::config::profile::Profile;
 use super::config::{Purpose, find_named_or_default_profile};
 use super::exit::ExitCode;
 use super::output::ColorChoice;
@@ -294,9 +294,9 @@ fn read_profile(
     line: &CommandLine,
     environment: &Environment,
     resumed: &ResumedJobSettings,
-) -> Result<ProfileSettings> {
+) -> Result<Profile> {
     let name = match (&line.command, &resumed.profile) {
-        (Command::Jobs(_), None) => return Ok(ProfileSettings::default()),
+        (Command::Jobs(_), None) => return Ok(Profile::default()),
         (Command::Jobs(_), recorded) => recorded,
         _ => &line.globals.connection.profile,
     };
@@ -404,7 +404,7 @@ impl CommandContext {
         }
     }
 
-    fn profile(&self) -> Result<ProfileSettings> {
+    fn profile(&self) -> Result<Profile> {
         read_profile(&self.line, &self.environment, &self.resumed)
     }
 

@@ -22,8 +22,7 @@ use crate::model::Selector;
 use crate::printed;
 
 /// The last good archive of one collection, and whether that archive is recent enough.
-#[derive(Clone, Debug)]
-pub struct Freshness {
+pub(crate) struct Freshness {
     /// The name of the collection.
     pub collection: String,
     /// The label or the address of the collection's cluster; empty if no archive names it.
@@ -32,11 +31,6 @@ pub struct Freshness {
     pub last: Option<Archived>,
     /// True if the last archive is new enough.
     pub is_fresh: bool,
-}
-
-/// The result of `backups check` for one collection.
-pub(crate) struct CheckedCollection {
-    pub freshness: Freshness,
     /// The names of the collections in the checked archives. They differ from the checked name if that is an alias.
     pub archived: BTreeSet<String>,
     /// The id of the last run that was to save the collection, if there is no good archive from that run or from a
@@ -56,25 +50,9 @@ pub(crate) struct CheckedScope {
     pub exclude: Vec<String>,
 }
 
-/// The last good archive of each collection and cluster, and whether it is at most `max_age` old at the time `now`.
-pub fn check_fresh(
-    session: &Session,
-    from: &Path,
-    scope: &Scope,
-    max_age: Duration,
-    now: Timestamp,
-) -> Result<Vec<Freshness>> {
-    let scope = CheckedScope {
-        scope: scope.clone(),
-        ..CheckedScope::default()
-    };
-    let checked = check_freshness_of_collections(session, from, &scope, max_age, now)?;
-    Ok(checked.into_iter().map(|it| it.freshness).collect())
-}
-
-/// The result of `backups check` for each collection and cluster in the scope. Unlike [`check_fresh`], it can exclude
-/// collections, and also reports missed runs and damaged roles.
-pub(crate) fn check_freshness_of_collections(
+/// The result of `backups check` for each collection and cluster in the scope. An archive is fresh if it is at most
+/// `max_age` old at the time `now`.
+pub(crate) fn check_fresh(
     session: &Session,
     from: &Path,
     CheckedScope {
@@ -84,7 +62,7 @@ pub(crate) fn check_freshness_of_collections(
     }: &CheckedScope,
     max_age: Duration,
     now: Timestamp,
-) -> Result<Vec<CheckedCollection>> {
+) -> Result<Vec<Freshness>> {
     let stock = DestinationContents::read(session, from)?;
     let holdings = &stock.holdings;
     stock.listing.warn_of_unusable_archives(session);
@@ -139,12 +117,7 @@ pub(crate) fn check_freshness_of_collections(
         }
 
         for it in judge_collection_freshness(session, &stock, choice, &selected, max_age, now)? {
-            let Freshness {
-                collection,
-                cluster,
-                ..
-            } = &it.freshness;
-            all.insert((collection.clone(), cluster.clone()), it);
+            all.insert((it.collection.clone(), it.cluster.clone()), it);
         }
     }
 
@@ -210,7 +183,7 @@ pub(super) fn judge_collection_freshness(
     selected: &[(&str, &CollectionChoice<'_>)],
     max_age: Duration,
     now: Timestamp,
-) -> Result<Vec<CheckedCollection>> {
+) -> Result<Vec<Freshness>> {
     let holdings = &stock.holdings;
     let runs = &stock.holdings.runs;
     let is_recent = |start| is_within_max_age(start, max_age, now);
@@ -254,19 +227,17 @@ pub(super) fn judge_collection_freshness(
         let names_server =
             !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
 
-        CheckedCollection {
+        Freshness {
             archived: entries().map(|it| it.collection.clone()).collect(),
             missed_by: missed.map(|at| runs[*at].id.clone()),
             damage: meant.and_then(|at| damage.get(&runs[*at].id).cloned()),
-            freshness: Freshness {
-                collection: (*name).to_owned(),
-                cluster: if names_server { choice.server } else { "" }.to_owned(),
-                is_fresh: missed.is_none()
-                    && last
-                        .as_ref()
-                        .is_some_and(|it| is_recent(it.entry.timestamp)),
-                last,
-            },
+            collection: (*name).to_owned(),
+            cluster: if names_server { choice.server } else { "" }.to_owned(),
+            is_fresh: missed.is_none()
+                && last
+                    .as_ref()
+                    .is_some_and(|it| is_recent(it.entry.timestamp)),
+            last,
         }
     };
     Ok(selected.iter().filter(is_expected).map(judge).collect())

@@ -55,8 +55,7 @@ pub(crate) use details::{
     is_pruned_archive, read_aliases_and_tenants, read_archive_details, read_archive_outline,
 };
 pub(super) use freshness::is_within_max_age;
-pub(crate) use freshness::{CheckedCollection, CheckedScope, check_freshness_of_collections};
-pub use freshness::{Freshness, check_fresh};
+pub(crate) use freshness::{CheckedScope, Freshness, check_fresh};
 pub(crate) use listing::list_drills;
 pub use listing::{Listing, list_archives};
 pub(crate) use loss::{Shrinkage, accept_losses, warn_of_earlier_unaccepted_losses};

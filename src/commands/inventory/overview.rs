@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{self, DrillMark, DroppedBackup, RestoreMark};
-use crate::commands::inventory::freshness::{CheckedCollection, judge_collection_freshness};
+use crate::commands::inventory::freshness::{Freshness, judge_collection_freshness};
 use crate::commands::inventory::points::AwaitedTenants;
 use crate::commands::inventory::stock::DestinationContents;
 use crate::commands::session::Session;
@@ -18,7 +18,7 @@ use crate::model::Selector;
 /// What was read from a backup destination, and how recent the backups of one cluster's selected collections are.
 pub(in crate::commands) struct Overview {
     pub stock: DestinationContents,
-    pub collections: Vec<CheckedCollection>,
+    pub collections: Vec<Freshness>,
     /// The marks of the drills of this cluster, oldest first.
     pub drills: Vec<DrillMark>,
     pub awaited: Vec<AwaitedTenants>,

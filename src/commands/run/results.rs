@@ -18,7 +18,6 @@ use crate::journal::{State, StateDir};
 use crate::model::CollectionName;
 
 /// The result of a command for one of its collections: exit code, error, archive and job.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct CollectionResult {
     /// The name of the collection; for a restore or a copy, that of the target. `None` for an archive that could not be

@@ -13,7 +13,7 @@ use super::finding::{Finding, format_rough_duration, join_first_few_names, time_
 use super::losses::keep_only_last_backup_advice;
 use super::lost_archives::mention_older_state;
 use crate::catalog::{CollectionChoice, DrillMark, Entry, Obstacle};
-use crate::commands::inventory::{CheckedCollection, Status};
+use crate::commands::inventory::{Freshness, Status};
 use crate::count::counted;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
@@ -73,11 +73,7 @@ impl StatusContext<'_> {
                 .rfind(|mark| it.archived.contains(&mark.collection));
             last.extend(mark.map(|mark| (name.as_str(), mark)));
         }
-        let has_archive = |name: &&str| {
-            checked
-                .get(name)
-                .is_some_and(|it| it.freshness.last.is_some())
-        };
+        let has_archive = |name: &&str| checked.get(name).is_some_and(|it| it.last.is_some());
         let drillable = expected.iter().map(String::as_str).filter(has_archive);
         all.extend(drill_findings(self.request, &last, &drillable.collect()));
         all
@@ -118,7 +114,7 @@ impl StatusContext<'_> {
     /// damaged.
     fn backup_freshness_findings(
         &self,
-        checked: &BTreeMap<&str, &CheckedCollection>,
+        checked: &BTreeMap<&str, &Freshness>,
         expected: &BTreeSet<String>,
     ) -> Vec<Finding> {
         let command = self.suggested_backup_command();
@@ -164,13 +160,13 @@ impl StatusContext<'_> {
             last.is_some_and(|at| archives[at].tenants.lacks_offloaded)
         };
 
-        let fault = |name: &str| match checked.get(name).filter(|it| it.freshness.last.is_some()) {
+        let fault = |name: &str| match checked.get(name).filter(|it| it.last.is_some()) {
             None if is_unknown(name) => Some(UNKNOWN),
             None => Some("no complete archive"),
             Some(it) if it.missed_by.is_some() || is_left_out(name) => {
                 Some("no usable archive from the last run")
             }
-            Some(it) if !it.freshness.is_fresh => Some(too_old.as_str()),
+            Some(it) if !it.is_fresh => Some(too_old.as_str()),
             Some(_) if lacks_offloaded(name) => Some(OFFLOADED),
             Some(_) => (!is_verified(name)).then_some("not verified"),
         };

@@ -13,7 +13,7 @@ use super::job_history::JobHistory;
 use super::recovery::RestoreAllForecast;
 use super::server::ServerState;
 use crate::catalog::{Choice, CollectionChoice, Entry};
-use crate::commands::inventory::{CheckedCollection, Overview};
+use crate::commands::inventory::{Freshness, Overview};
 use crate::model::CollectionName;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::TenantStatus;
@@ -77,11 +77,10 @@ impl<'a> StatusContext<'a> {
 
     /// The result of the freshness check for each selected collection. A collection that is backed up by an alias is
     /// found both under the alias and under its own name.
-    pub fn backup_freshness_by_collection(&self) -> BTreeMap<&'a str, &'a CheckedCollection> {
+    pub fn backup_freshness_by_collection(&self) -> BTreeMap<&'a str, &'a Freshness> {
         let all = || self.overview.into_iter().flat_map(|it| &it.collections);
-        let by_own =
-            all().filter_map(|it| Some((&it.freshness.last.as_ref()?.entry.collection, it)));
-        let by_name = all().map(|it| (&it.freshness.collection, it));
+        let by_own = all().filter_map(|it| Some((&it.last.as_ref()?.entry.collection, it)));
+        let by_name = all().map(|it| (&it.collection, it));
         by_own
             .chain(by_name)
             .map(|(name, it)| (name.as_str(), it))

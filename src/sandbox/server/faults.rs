@@ -246,13 +246,11 @@ impl Faults {
 
     /// Makes an append of references continue after [`Fault::ResetAfter`] has cut its connection. It stores its first
     /// reference before the cut, and then one at this pace.
-    #[doc(hidden)]
     pub fn slow_down_cut_appends(&self, pace: Duration) {
         self.state().append_pace = Some(pace);
     }
 
     /// True while an append that was slowed down still stores references.
-    #[doc(hidden)]
     pub fn is_appending(&self) -> bool {
         !self.slow_appends.is_empty()
     }

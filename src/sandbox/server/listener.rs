@@ -43,7 +43,6 @@ pub struct RequestInfo {
 
 impl RequestInfo {
     /// True if the request has this method, or `method` is empty, and its path starts with `path`.
-    #[doc(hidden)]
     pub fn matches(&self, method: &str, path: &str) -> bool {
         is_named(&self.method, &self.path, method, path)
     }
@@ -189,14 +188,12 @@ impl Sandbox {
 
     /// From now on, hooks and the log see a gRPC call as the REST request that does the same, followed by `#` and the
     /// path of the call. Rules and counts match either name.
-    #[doc(hidden)]
     pub fn name_calls_as_routes(&self) {
         self.shared.names_routes.store(true, Ordering::Relaxed);
     }
 
     /// From now on, every reply arrives this much later, as from a remote server. That is no fault, so it lasts when the
     /// faults are cleared.
-    #[doc(hidden)]
     pub fn set_round_trip(&self, time: Duration) {
         *self.shared.round_trip.lock() = time;
     }

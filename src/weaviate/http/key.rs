@@ -17,8 +17,8 @@ const KEY_RENEWAL_TIMEOUT: Duration = Duration::from_mins(1);
 /// Returns the current key, if it can. It may block.
 type ApiKeyProvider = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
 
-/// The keys that all clients of a connection share. [`Connection`] is a released type that cannot get a field for them,
-/// so they are found by its address and its first key.
+/// The keys that all clients of a connection share. Other programs build a [`Connection`] field by field, so it gets none for them,
+/// and they are found by its address and its first key.
 static SHARED_KEYS: Mutex<Vec<(Connection, Arc<RenewableKey>)>> = Mutex::new(Vec::new());
 
 impl Connection {

@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 /// How a client treats collections with more than one replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Replicas {
+pub struct Replicas {
     /// The REST address of each node. They get the same key, headers and certificates as the server's address.
     pub node_urls: Vec<String>,
+    /// How many replicas must answer.
     pub consistency: Consistency,
 }
 
@@ -31,7 +32,7 @@ impl Replicas {
 /// How strictly a read of a replicated collection is checked against the other replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Consistency {
+pub enum Consistency {
     /// Nothing: the replica that answers is believed.
     One,
     /// Every write that a quorum acknowledged. A result without a proof is marked.

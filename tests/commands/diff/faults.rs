@@ -45,7 +45,7 @@ async fn a_server_that_stops_answering_is_an_error_and_not_a_difference() {
     let mut session = fixture.session();
     session.policy.patience = Some(std::time::Duration::from_millis(50));
     let request = request(fixture.live("One"), fixture.live("One"));
-    let error = elysiactl::testing::commands::diff(&session, &request)
+    let error = support::compare::diff(&session, &request)
         .await
         .unwrap_err();
     assert_eq!(error.kind(), Kind::Exhausted);

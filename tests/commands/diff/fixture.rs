@@ -7,10 +7,11 @@ use elysiactl::api::{Codec, Connection, Format, Inactive};
 use elysiactl::error::Result;
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Store};
-use elysiactl::testing::commands::{Comparison, DiffRequest, Difference, End, Session, diff};
+use elysiactl::testing::commands::{Comparison, DiffRequest, Difference, End, Session};
 use serde_json::{Value, json};
 use support::Fixture;
 use support::api::backup;
+use support::compare::diff;
 use uuid::Uuid;
 
 /// A fixture with two collections.

@@ -60,7 +60,7 @@ async fn all_missing_objects_are_counted_and_the_first_ones_are_shown() {
         .await;
     let mut request = request(fixture.live("One"), fixture.live("Two"));
     request.limit = 10;
-    let found = elysiactl::testing::commands::diff(&fixture.session(), &request)
+    let found = support::compare::diff(&fixture.session(), &request)
         .await
         .unwrap();
     assert_eq!((found.counts.missing, found.shown.len()), (25, 10));
@@ -269,15 +269,13 @@ async fn the_state_of_a_tenant_is_compared_without_activating_it() {
     fixture.store().add_tenant("Two", "asleep", Activity::Hot);
     let mut request = request(fixture.live("One"), fixture.live("Two"));
     let session = fixture.session();
-    let refused = elysiactl::testing::commands::diff(&session, &request)
+    let refused = support::compare::diff(&session, &request)
         .await
         .unwrap_err();
     assert_eq!(refused.kind(), Kind::SourceRefused);
     assert!(refused.hint().unwrap().contains("--skip-inactive"));
     request.skip_inactive = true;
-    let found = elysiactl::testing::commands::diff(&session, &request)
-        .await
-        .unwrap();
+    let found = support::compare::diff(&session, &request).await.unwrap();
     let expected = Difference::Tenant {
         name: "asleep".into(),
         one: Some("COLD".into()),
@@ -295,7 +293,7 @@ async fn collections_are_not_called_identical_if_tenants_were_skipped() {
     }
     let mut request = request(fixture.live("One"), fixture.live("Two"));
     request.skip_inactive = true;
-    let found = elysiactl::testing::commands::diff(&fixture.session(), &request)
+    let found = support::compare::diff(&fixture.session(), &request)
         .await
         .unwrap();
     assert_eq!((found.counts.differences(), found.exit_code()), (0, 3));

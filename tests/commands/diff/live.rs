@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use elysiactl::api::{Codec, Format, Inactive, Outcome};
 use elysiactl::sandbox::{Activity, ObjectFault, RequestInfo, Snapshot};
-use elysiactl::testing::commands::{Comparison, list_jobs, verify_live};
+use elysiactl::testing::commands::{Comparison, list_jobs};
 use serde_json::{Value, json};
 use support::api::{backup, restore};
+use support::compare::verify_live;
 use support::{backup_request, post, restore_request};
 
 use crate::diff::fixture::*;

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use elysiactl::api::Format;
 use elysiactl::sandbox::{Activity, Store};
 use elysiactl::testing::archive::Archive;
-use elysiactl::testing::commands::{Comparison, DiffRequest, Difference, diff};
+use elysiactl::testing::commands::{Comparison, DiffRequest, Difference};
 use elysiactl::testing::model::Key;
 use serde_json::{Value, json};
 use support::api::backup;
 use support::backup_request;
+use support::compare::diff;
 
 use crate::diff::fixture::*;
 

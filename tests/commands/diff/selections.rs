@@ -6,9 +6,10 @@ use elysiactl::api::{Codec, Format, Inactive, Outcome};
 use elysiactl::error::{Kind, Result};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Rule, When};
-use elysiactl::testing::commands::{Comparison, Difference, list_jobs, verify_live};
+use elysiactl::testing::commands::{Comparison, Difference, list_jobs};
 use serde_json::{Value, json};
 use support::api::{backup, restore};
+use support::compare::verify_live;
 use support::{RestoreRequest, backup_request, rest, restore_request, unavailable};
 
 use crate::diff::fixture::*;

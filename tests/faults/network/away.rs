@@ -33,7 +33,7 @@ async fn an_incomplete_collection_is_not_backed_up_compared_or_cleared() {
     request.method = ClearMethod::ById;
     let cleared = api::plan_clear(&fixture.session("clear"), &request).await;
     assert_eq!(cleared.err().unwrap().kind(), Kind::Exhausted);
-    let compared = commands::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
+    let compared = support::compare::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
     assert_eq!(compared.err().unwrap().kind(), Kind::Exhausted);
     assert_eq!(fixture.sandbox.store().count("Article"), 120);
     fixture.sandbox.stop().await;
@@ -42,7 +42,7 @@ async fn an_incomplete_collection_is_not_backed_up_compared_or_cleared() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_reason_for_waiting_is_reported_when_the_wait_starts() {
     let fixture = without_a_node().await;
-    let compared = commands::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
+    let compared = support::compare::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
     let shard = &fixture.sandbox.store().shards("Article")[0];
     assert!(compared.is_err());
     let warnings = fixture.recorder.warnings();
@@ -155,7 +155,7 @@ async fn missing_replicas_are_accepted_only_with_allow_degraded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_comparison_with_a_missing_replica_is_not_complete() {
     let fixture = with_a_replica_away(false).await;
-    let found = commands::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
+    let found = support::compare::diff(&fixture.session("diff"), &with_itself(&fixture)).await;
     let found = found.unwrap();
     assert_eq!(found.exit_code(), 3);
     assert_eq!(found.left_out.len(), 1, "{:?}", found.left_out);

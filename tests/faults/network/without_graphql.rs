@@ -5,9 +5,10 @@ use std::path::Path;
 use elysiactl::api::{ClearInactive, ClearMethod, Inactive, Transport};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
-use elysiactl::testing::commands::{DiffRequest, End, diff, list_collections, verify_live};
+use elysiactl::testing::commands::{DiffRequest, End, list_collections};
 use serde_json::json;
 use support::api::{backup, restore};
+use support::compare::{diff, verify_live};
 use support::{ClearRequest, Fixture, clear_request, status};
 
 use crate::network::calls::shown;
@@ -170,8 +171,10 @@ async fn a_listing_shows_every_count() {
         let fixture = with_tenants(transport).await;
         fixture.sandbox.store().fill("Boat", 40, 4, 1);
         let session = fixture.session("list");
-        let rows = list_collections(&session, &fixture.connection()).await;
-        let counts: Vec<_> = rows.unwrap().into_iter().map(|row| row.count).collect();
+        let (rows, _) = list_collections(&session, &fixture.connection(), &[])
+            .await
+            .unwrap();
+        let counts: Vec<_> = rows.into_iter().map(|row| row.count).collect();
         assert_eq!(counts, [Some(90), Some(40)], "{transport:?}");
         assert_counted(&fixture, &format!("{transport:?}"));
         fixture.sandbox.stop().await;

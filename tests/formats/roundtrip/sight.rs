@@ -7,9 +7,10 @@ use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, UsageLimits, When, sample_definition,
 };
-use elysiactl::testing::commands::{self, DiffRequest, End, Session, diff, verify_live};
+use elysiactl::testing::commands::{self, DiffRequest, End, Session};
 use serde_json::json;
 use support::api::{self, backup, restore};
+use support::compare::{diff, verify_live};
 use support::{backup_request, clear_request, folder_and_session, rest, restore_request};
 
 const NAME: &str = "Kind";

@@ -14,6 +14,7 @@
 pub mod api;
 pub mod budget;
 mod checks;
+pub mod compare;
 mod fixture;
 pub mod matrix;
 pub mod object_store;

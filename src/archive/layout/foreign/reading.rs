@@ -59,7 +59,7 @@ impl Reading {
 }
 
 /// The user's options for mapping the columns of another program's file: new names, the member with the properties, and
-/// the decoding of vectors. They add to a [`Reading`].
+/// the decoding of vectors. They add to a [`Reading`], which gets no field because other programs build it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ColumnMappingOptions {

@@ -10,7 +10,7 @@ use crate::cli::numbers;
 use crate::cli::render::narrow_table::{NarrowTableLayout, uniform_columns};
 use crate::cli::run::drill::RecentDrillRequirement;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, CheckedCollection, CheckedScope, run_on_blocking_thread};
+use crate::commands::{self, CheckedScope, Freshness, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
@@ -27,7 +27,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
         own_server: run.from_profile.server.clone(),
         exclude,
     };
-    let check = move || commands::check_freshness_of_collections(&session, &from, &scope, age, now);
+    let check = move || commands::check_fresh(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
 
     let row = |it| {
@@ -77,7 +77,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
         run.screen.table(&table.render(&heading, rows, width))?;
     }
 
-    if let Some(archive) = found.iter().find_map(|it| it.freshness.last.as_ref()) {
+    if let Some(archive) = found.iter().find_map(|it| it.last.as_ref()) {
         let verify = PrintedCommand::of(Verb::Verify, &archive.entry.id)
             .with([Flag::From(args.scope.from.clone())]);
         run.screen.note(&format!(
@@ -85,7 +85,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
         ));
     }
 
-    let stale: Vec<&CheckedCollection> = found.iter().filter(|it| !it.freshness.is_fresh).collect();
+    let stale: Vec<&Freshness> = found.iter().filter(|it| !it.is_fresh).collect();
     let Some(first) = stale.first() else {
         if let Some(damage) = found.iter().find_map(|it| it.damage.clone()) {
             return Err(
@@ -97,7 +97,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
             .map(|()| CommandOutcome::default());
     };
 
-    let name = &first.freshness.collection;
+    let name = &first.collection;
     let age = humantime::format_duration(args.max_age);
     let mut message = match &first.missed_by {
         Some(id) => {
@@ -113,27 +113,25 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
     ))
 }
 
-fn freshness_json_values(checked: &CheckedCollection, now: Timestamp) -> Vec<Value> {
-    let it = &checked.freshness;
-    let entry = it.last.as_ref().map(|last| &last.entry);
+fn freshness_json_values(checked: &Freshness, now: Timestamp) -> Vec<Value> {
+    let entry = checked.last.as_ref().map(|last| &last.entry);
     let age = entry.map(|entry| now.duration_since(entry.timestamp).as_secs());
     vec![
-        it.collection.clone().into(),
-        it.cluster.clone().into(),
+        checked.collection.clone().into(),
+        checked.cluster.clone().into(),
         entry.map(|entry| entry.file.clone()).into(),
         entry.map(|entry| entry.timestamp.to_string()).into(),
         age.into(),
-        it.is_fresh.into(),
+        checked.is_fresh.into(),
         checked.missed_by.clone().into(),
     ]
 }
 
-fn freshness_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
-    let it = &checked.freshness;
-    let entry = it.last.as_ref().map(|last| &last.entry);
+fn freshness_cells(checked: &Freshness, now: Timestamp) -> Vec<String> {
+    let entry = checked.last.as_ref().map(|last| &last.entry);
     let dash = || "-".to_owned();
     let age = entry.map(|entry| now.duration_since(entry.timestamp));
-    let status = match (it.is_fresh, age) {
+    let status = match (checked.is_fresh, age) {
         (true, _) => "fresh",
         (false, None) => "missing",
         (false, Some(_)) if checked.missed_by.is_some() => "not saved",
@@ -141,11 +139,11 @@ fn freshness_cells(checked: &CheckedCollection, now: Timestamp) -> Vec<String> {
         (false, Some(_)) => "too old",
     };
     vec![
-        it.collection.clone(),
+        checked.collection.clone(),
         entry.map_or_else(dash, |entry| entry.file.clone()),
         age.map_or_else(dash, |age| numbers::duration(age.unsigned_abs())),
         status.to_owned(),
-        Some(it.cluster.clone())
+        Some(checked.cluster.clone())
             .filter(|name| !name.is_empty())
             .unwrap_or_else(dash),
     ]

@@ -84,8 +84,7 @@ async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome
     } else {
         None
     };
-    let mut found =
-        commands::diff_with_replica_options(&session, &request, [&first, &second]).await?;
+    let mut found = commands::diff(&session, &request, [&first, &second]).await?;
     if let Some(access) = access {
         access.add_to_comparison(&mut found, request.limit);
     }
@@ -141,7 +140,7 @@ pub(in crate::cli::run) async fn verify_live(
     };
     let replicas = run.replicas_of_profile(&name, &request.two, &TargetArgs::default())?;
     let replicas = args.replicas.applied_over(replicas)?;
-    let found = commands::verify_live_with_replicas(&session, &request, &replicas).await?;
+    let found = commands::verify_live(&session, &request, &replicas).await?;
     run.show_comparison(&found)
 }
 

@@ -3,8 +3,6 @@
 //! `verify --live` counts every difference, except that a collection may lack the expired objects which a restore leaves
 //! out. The comparisons of jobs, which know further reasons, are in `after_backup`, `after_restore` and `after_copy`.
 
-use std::path::Path;
-
 use super::end::{End, InspectedEnd};
 use super::judge::{Judge, Judgement};
 use super::{ComparisonOptions, DiffRequest, compare_ends};
@@ -23,26 +21,9 @@ use crate::weaviate::Replicas;
 /// The maximum number of differences that are listed at the end of a job.
 pub(super) const NAMED: usize = 10;
 
-/// Compares an archive with a live collection, limited to what the archive was meant to hold.
+/// Compares an archive, the first end of `request`, with a live collection, limited to what the archive was meant to
+/// hold. `replicas` are the options for reading the replicas of that collection.
 pub async fn verify_live(
-    session: &Session,
-    archive: &Path,
-    live: &End,
-    skip_inactive: bool,
-    limit: usize,
-) -> Result<Comparison> {
-    let request = DiffRequest {
-        one: End::Archive(archive.to_owned()),
-        two: live.clone(),
-        limit,
-        skip_inactive,
-    };
-    verify_live_with_replicas(session, &request, &Replicas::default()).await
-}
-
-/// Compares an archive, the first end of `request`, with a live collection like [`verify_live`]. `replicas` are the
-/// options for reading the replicas of that collection.
-pub(crate) async fn verify_live_with_replicas(
     session: &Session,
     request: &DiffRequest,
     replicas: &Replicas,

@@ -50,8 +50,8 @@ pub(crate) use after_restore::{
 pub use end::End;
 pub(crate) use end::InspectedCollection;
 pub(crate) use late_writes::{LATE, LackingObjects, LackingPart, SLOWEST_WRITE};
+pub(crate) use live::as_target_error;
 pub use live::verify_live;
-pub(crate) use live::{as_target_error, verify_live_with_replicas};
 pub use report::{Change, Comparison, Counts, Difference, EndTally};
 pub(crate) use surplus::SurveyFiles;
 pub(crate) use undone::{OwnWrites, UndoneObjects, UndoneWrites};
@@ -77,13 +77,8 @@ pub struct DiffRequest {
 }
 
 /// Compares two collections or archives, and returns the result after every object of both was read. Differences are
-/// not an error.
-pub async fn diff(session: &Session, request: &DiffRequest) -> Result<Comparison> {
-    diff_with_replica_options(session, request, [&Replicas::default(); 2]).await
-}
-
-/// Compares two collections or archives like [`diff`]. `replicas` are the options for reading the replicas of each end.
-pub(crate) async fn diff_with_replica_options(
+/// not an error. `replicas` are the options for reading the replicas of each end.
+pub async fn diff(
     session: &Session,
     request: &DiffRequest,
     replicas: [&Replicas; 2],

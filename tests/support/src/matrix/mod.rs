@@ -9,9 +9,10 @@ mod server;
 
 use std::path::{Path, PathBuf};
 
+use crate::compare::diff;
 use elysiactl::api::{Codec, Connection, Format, Inactive, Outcome, Transport};
 use elysiactl::error::{Error, Kind as ErrorKind};
-use elysiactl::testing::commands::{DiffRequest, End, Session, diff, verify};
+use elysiactl::testing::commands::{DiffRequest, End, Session, verify};
 use kinds::Kind;
 use server::{Seen, Server};
 
