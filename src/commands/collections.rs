@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::session::Session;
 use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::commands::live::{lookup, permissions};
-use crate::commands::restore::drill::is_scratch_collection;
+use crate::commands::restore::scratch::is_scratch_collection;
 use crate::error::{Kind, Result};
 use crate::event::Plan;
 use crate::model::{CollectionName, Definition, ReferenceGraph, Tenant, is_meant, is_pattern};

@@ -3,7 +3,7 @@
 
 use crate::commands::receiver::{AbsentColumns, Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
-use crate::commands::restore::drill::is_scratch_collection;
+use crate::commands::restore::scratch::is_scratch_collection;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Kind, Result};

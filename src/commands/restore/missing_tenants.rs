@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use super::ArchivePlan;
 use super::collection_restore::CollectionRestore;
-use super::drill::is_scratch_collection;
 use super::facts::MemberFacts;
 use super::holders::new_holder_search;
+use super::scratch::is_scratch_collection;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
 use crate::commands::inventory::DestinationContents;

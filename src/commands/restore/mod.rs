@@ -38,6 +38,7 @@ mod replace;
 mod replacement_checks;
 mod report;
 mod retry;
+pub(super) mod scratch;
 mod searchable;
 mod stand_ins;
 mod switch;

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::collection_restore::CollectionRestore;
-use super::drill::is_scratch_collection;
 use super::facts::MemberFacts;
 use super::precheck::selection::selected_backed_up_tenants;
+use super::scratch::is_scratch_collection;
 use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{
     ArchiveRef, HistoryKey, LastCopy, RestoreMark, TenantHash, TenantsFromArchive,

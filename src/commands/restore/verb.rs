@@ -18,13 +18,13 @@ use crate::commands::recorded::notes::{
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::dangling_references::record_lacking_references;
-use crate::commands::restore::drill::is_scratch_collection;
 use crate::commands::restore::facts::{MemberFacts, RestoreFacts};
 use crate::commands::restore::precheck::selection::is_offloaded;
 use crate::commands::restore::precheck::tenants::{
     foreign_file_tenant_states, parse_tenant_status,
 };
 use crate::commands::restore::replace::deletion::delete_objects_archive_lacks;
+use crate::commands::restore::scratch::is_scratch_collection;
 use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
 use crate::commands::session::shares::choose_lane_and_share_counts;
 use crate::commands::session::{OperationFuture, add_to_report};

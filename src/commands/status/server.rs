@@ -17,7 +17,7 @@ use crate::commands::inventory::DestinationContents;
 use crate::commands::inventory::quoted;
 use crate::commands::live::read_only::{self, ReadOnlyShards};
 use crate::commands::live::{lookup, permissions};
-use crate::commands::restore::drill::is_scratch_collection;
+use crate::commands::restore::scratch::is_scratch_collection;
 use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};

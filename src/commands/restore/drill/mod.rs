@@ -8,7 +8,6 @@ mod groups;
 mod neighbours;
 mod recall;
 mod sample;
-mod scratch;
 mod unproven_settings;
 mod verb;
 
@@ -32,7 +31,9 @@ use crate::commands::live::permissions::{self, StepNeedingPermission};
 use crate::commands::receiver::{Reshape, non_vectorizer_modules, patch_removing_module_settings};
 use crate::commands::recorded::{RecordedJob, past};
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
-use crate::commands::restore::{self, ArchivePlan, RestoreOperation, may_have_unfinished_job};
+use crate::commands::restore::{
+    self, ArchivePlan, RestoreOperation, may_have_unfinished_job, scratch,
+};
 use crate::commands::session::server::Server;
 use crate::commands::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::count::join_names_for_display;
@@ -45,7 +46,6 @@ use crate::journal::{
 use crate::model::CollectionName;
 use crate::weaviate::{Collection, Role};
 pub(crate) use groups::group_archives_by_references;
-pub(in crate::commands) use scratch::is_scratch_collection;
 use verb::Drill;
 pub(crate) use verb::DrillResult;
 

@@ -16,10 +16,9 @@ use crate::commands::receiver::{self, TargetFacts};
 use crate::commands::restore::dangling_references::count_provably_dangling_rejects;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven_settings::describe_schema_changes;
-use crate::commands::restore::drill::{
-    ABANDONED, RECORDED, RESULTS, scratch, seconds_in_all_attempts,
-};
+use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, seconds_in_all_attempts};
 use crate::commands::restore::facts::RestoreFacts;
+use crate::commands::restore::scratch;
 use crate::commands::restore::verb::Restore;
 use crate::commands::session::facts::require_stage_result;
 use crate::commands::session::{Session, add_to_report};
