@@ -11,23 +11,32 @@ mod archive;
 mod catalog;
 mod cli;
 mod commands;
+mod compare;
 mod count;
 mod disk;
+mod earlier;
 mod engine;
 pub mod error;
 pub mod event;
 mod format;
 #[cfg(test)]
 mod fuzz;
+mod inventory;
 pub mod job;
 mod journal;
+mod listing;
+mod live;
 pub mod model;
 mod pipe;
 mod printed;
+mod proof;
 mod proxy;
+mod receiver;
+mod recorded;
 mod retry;
 #[doc(hidden)]
 pub mod sandbox;
+mod session;
 mod storage;
 mod sync;
 #[doc(hidden)]

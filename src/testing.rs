@@ -22,10 +22,16 @@ pub mod cli {
 
 pub mod commands {
     pub use crate::commands::{
-        Change, ClearInactive, Comparison, DiffRequest, Difference, End, Session,
-        create_collection, describe_job, diff, list_collections, list_jobs, prune_jobs, reseal,
-        show_collection, state_at_source, verify, verify_live,
+        ClearInactive, create_collection, describe_job, list_collections, prune_jobs,
+        show_collection,
     };
+}
+
+pub mod compare {
+    pub use crate::compare::diff::{
+        Change, Comparison, DiffRequest, Difference, End, diff, verify_live,
+    };
+    pub use crate::compare::verify::archive::{reseal, verify};
 }
 
 pub mod engine {
@@ -48,6 +54,10 @@ pub mod journal {
     pub use crate::journal::{Entry, Listed, Obligation, State, StateDir, Store, StoreKind};
 }
 
+pub mod live {
+    pub use crate::live::identity::state_with_source_as_target as state_at_source;
+}
+
 pub mod model {
     pub use crate::model::key::{Key, Times};
     pub use crate::model::tenant::Tenant;
@@ -57,8 +67,16 @@ pub mod pipe {
     pub use crate::pipe::{Budget, Source, Vector, Visit, Walk};
 }
 
+pub mod recorded {
+    pub use crate::recorded::list_jobs;
+}
+
 pub mod retry {
     pub use crate::retry::Policy;
+}
+
+pub mod session {
+    pub use crate::session::Session;
 }
 
 pub mod storage {

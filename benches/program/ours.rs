@@ -9,9 +9,9 @@ use elysiactl::error::Result;
 use elysiactl::event::Silent;
 use elysiactl::job::{ConflictPolicy, Tuning};
 use elysiactl::model::CollectionName;
-use elysiactl::testing::commands::Session;
 use elysiactl::testing::journal::{Entry, StateDir, Store, StoreKind};
 use elysiactl::testing::retry::Policy;
+use elysiactl::testing::session::Session;
 use support::{BackupRequest, ClearRequest, RestoreRequest, api};
 
 /// A journal that remembers nothing: what checkpoints cost is the difference to it.

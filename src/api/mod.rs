@@ -35,13 +35,8 @@ pub use crate::commands::request::{
 };
 pub use crate::commands::run::Outcomes;
 use crate::commands::run::{Caller, NamedBy};
-use crate::commands::session::question::Confirm;
-pub use crate::commands::session::question::{Question, Risk};
-pub use crate::commands::{
-    BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Outcome, Reshape,
-    Subset, Unfinished,
-};
-use crate::commands::{JobOrRun, OperationFuture, RecordedCommand, Server, Servers, Session};
+pub use crate::commands::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels};
+use crate::commands::{JobOrRun, RecordedCommand};
 pub use crate::engine::Stop;
 pub use crate::error::{Error, Kind, Result};
 use crate::event::Silent;
@@ -49,7 +44,15 @@ pub use crate::event::{Event, Plan, Reporter};
 pub use crate::format::Codec;
 pub use crate::job::{ConflictPolicy, JobId, Tuning};
 use crate::journal::StateDir;
+pub use crate::live::source::Inactive;
 pub use crate::model::CollectionName;
+pub use crate::receiver::Reshape;
+use crate::session::question::Confirm;
+pub use crate::session::question::{Question, Risk};
+use crate::session::server::{Server, Servers};
+pub use crate::session::subset::Subset;
+use crate::session::{OperationFuture, Session};
+pub use crate::session::{Outcome, Unfinished};
 use crate::sync::Mutex;
 pub use crate::weaviate::{Connection, Transport};
 

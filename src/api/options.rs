@@ -8,12 +8,13 @@ use crate::archive::{Format, Reading};
 use crate::commands::request::{
     BackupOptions, ClearOptions, CopyOptions, Differential, Limits, Request, RestoreOptions, Work,
 };
-use crate::commands::{
-    BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Inactive, Labels, Reshape, Subset,
-};
+use crate::commands::{BlockWrites, BlockedUntil, ClearInactive, ClearMethod, Labels};
 use crate::format::Codec;
 use crate::job::{ConflictPolicy, Tuning};
+use crate::live::source::Inactive;
 use crate::model::CollectionName;
+use crate::receiver::Reshape;
+use crate::session::subset::Subset;
 
 impl Request {
     /// Backs up each collection into an archive of its own.

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use super::{Answers, Caller, Connection, Question, Runner};
-use crate::commands::{Server, Servers, Session, cancel_and_undo_job};
+use crate::commands::cancel_and_undo_job;
 use crate::error::Result;
 use crate::job::JobId;
+use crate::session::Session;
+use crate::session::server::{Server, Servers};
 
 #[doc(hidden)]
 impl Runner {

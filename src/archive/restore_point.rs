@@ -6,7 +6,7 @@
 //! A restore point may have hundreds of holders, and an open archive needs memory for every tenant of its collection. So only
 //! the tables of contents of the supplied tenants are kept, and a holder is opened while it is read.
 //!
-//! The later stages of a restore thus need no special case for a restore point. `commands/inventory/points` opens and
+//! The later stages of a restore thus need no special case for a restore point. `inventory/points` opens and
 //! checks the holders, and `catalog/restore_point.rs` says which of them retention must keep.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

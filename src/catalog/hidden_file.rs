@@ -21,7 +21,7 @@ pub(crate) const ACCEPTED: HiddenFile = HiddenFile { suffix: "accepted" };
 /// Marks an archive as a repetition: its backup run had already made an archive of the same collection.
 pub(crate) const REPEATED: HiddenFile = HiddenFile { suffix: "repeated" };
 
-/// Describes a large archive to a listing, so that it need not be opened. `commands/inventory/description.rs` defines
+/// Describes a large archive to a listing, so that it need not be opened. `inventory/description.rs` defines
 /// the content.
 pub(crate) const SUMMARY: HiddenFile = HiddenFile {
     suffix: "summary.json",

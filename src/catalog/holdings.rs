@@ -1,7 +1,7 @@
 //! Describes what a destination holds: its archives with what the files beside them say, and the records of its backup
 //! runs.
 //!
-//! `commands::inventory` reads the destination and builds a [`Holdings`]. Every decision about which archive is
+//! `inventory` reads the destination and builds a [`Holdings`]. Every decision about which archive is
 //! restored or kept starts from that value, and needs no further reading. The order of the archives and the losses of
 //! objects between them are computed once, when it is built.
 

@@ -23,7 +23,7 @@
 //! destination, a listing still shows a hidden file after it was removed; it then reads as missing.
 //!
 //! One function, `choose_archives_to_restore`, decides which archive is restored for each collection. No decision
-//! relies on the cache. This module opens no archives: `commands::inventory` does that, and describes them in a
+//! relies on the cache. This module opens no archives: `inventory` does that, and describes them in a
 //! `Holdings`.
 
 mod access_summary;

@@ -2,7 +2,7 @@
 //!
 //! The rule knows neither files nor the current time. Days, weeks, months and years are those of UTC, and `within`
 //! counts back from the newest archive, so that a group without new archives loses none. The semantics are those of
-//! restic's `forget`. `commands::inventory` keeps further archives that a restore needs, and deletes the rest.
+//! restic's `forget`. `inventory` keeps further archives that a restore needs, and deletes the rest.
 
 use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::commands::recorded::is_resumable_exit_code;
 use crate::commands::run::combined_exit_code;
 use crate::error::Error;
+use crate::recorded::is_resumable_exit_code;
 
 /// The exit code of the process. Treat a code that is not in this table as a failure.
 ///

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::session::Session;
-use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::scratch::is_scratch_collection;
 use crate::error::{Kind, Result};
 use crate::event::Plan;
+use crate::live::obligations::definition::active_tenants_among;
+use crate::live::{lookup, permissions};
 use crate::model::{CollectionName, Definition, ReferenceGraph, Tenant, is_meant, is_pattern};
+use crate::session::Session;
 use crate::weaviate::{Client, Collection, Connection, Role};
 pub(crate) use create::create_from_schema;
 pub use create::{create_collection, definitions_in};

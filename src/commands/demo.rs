@@ -8,11 +8,11 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::commands::recorded::named;
 use crate::count::{counted, grouped};
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::journal::StateDir;
 use crate::model::{CollectionName, Tenant};
+use crate::recorded::named;
 use crate::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, When};
 use crate::sync::Mutex;
 use crate::weaviate::{Client, Embedding, Index, IndexQuery, Role};

@@ -1,12 +1,12 @@
 //! Fuzzes schema patches, definitions, and what jobs record.
 
-use super::Reshape;
-use super::live::identity::IdentityMarks;
 use super::request::{
     BackupOptions, ClearOptions, CopyOptions, Limits, Request, RestoreOptions, Work,
 };
 use crate::fuzz::fuzz;
+use crate::live::identity::IdentityMarks;
 use crate::model::{CollectionName, Definition};
+use crate::receiver::Reshape;
 
 const DEFINITION: &str = concat!(
     r#"{"class":"A","replicationConfig":{"factor":1},"shardingConfig":{"desiredCount":1,"#,
@@ -20,7 +20,7 @@ const PATCH: &str =
 /// Parses the input as a definition, and as a patch for a known definition.
 fn reshape(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input).into_owned();
-    let _ = crate::commands::live::obligations::definition::parse_saved_definition(&text);
+    let _ = crate::live::obligations::definition::parse_saved_definition(&text);
     for definition in Definition::all_in(&text).unwrap_or_default() {
         let _ = (definition.translated(), definition.check_type_lists());
     }

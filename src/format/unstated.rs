@@ -1,7 +1,7 @@
 //! Finds the values and vectors of a stored object about which an incoming object says nothing.
 //!
 //! A merge erases a stored value or vector only if the incoming data says that it is empty. All other parts that the
-//! incoming object lacks are *unstated*. `commands/receiver` chooses the parts that a job protects; this module judges
+//! incoming object lacks are *unstated*. `receiver` chooses the parts that a job protects; this module judges
 //! single objects, for the writes of a merge and for its comparisons alike.
 
 use std::borrow::Cow;

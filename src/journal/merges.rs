@@ -1,5 +1,5 @@
 //! The folders `merges/<collection>/<run>/`, in which each merge records what it has written. They outlast the merge's
-//! job. `commands/receiver/conflicts/original_times.rs` defines their files.
+//! job. `receiver/conflicts/original_times.rs` defines their files.
 
 use std::path::PathBuf;
 use std::{fs, io};

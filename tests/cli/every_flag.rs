@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use elysiactl::sandbox::{Activity, Settings, Store, sample_definition, sample_id};
-use elysiactl::testing::commands::state_at_source;
+use elysiactl::testing::live::state_at_source;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use support::program::{World, start};

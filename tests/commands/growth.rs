@@ -150,7 +150,7 @@ fn a_sorted_merge_after_an_unsorted_one() {
     });
 }
 
-/// The tests of `commands::listing::versions` count the steps of this job's walk over its keys.
+/// The tests of `listing::versions` count the steps of this job's walk over its keys.
 #[test]
 #[ignore = "thorough"]
 fn a_verified_import() {

@@ -15,8 +15,10 @@ use std::time::Duration;
 use elysiactl::api::{ClearMethod, Codec, Connection, Format};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::testing::commands::{self, Session, verify};
+use elysiactl::testing::commands;
+use elysiactl::testing::compare::verify;
 use elysiactl::testing::model::Tenant;
+use elysiactl::testing::session::Session;
 use elysiactl::testing::weaviate::{Client, Role};
 use support::api::{backup, clear, restore};
 use support::{

@@ -6,9 +6,9 @@ use clap::Args;
 
 use super::values;
 use crate::cli::usage::usage_error_nothing_changed;
-use crate::commands::Subset;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::model::{Filter, IdSet, ObjectId};
+use crate::session::subset::Subset;
 use crate::storage::text_lines;
 
 /// Selects objects.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crate::cli::listeners::activity::to_ing_form;
 use crate::cli::report::News;
-use crate::commands::recorded::ExactKind;
 use crate::count::counted;
 use crate::event::{Event, Load, Notice};
 use crate::job::{JobId, JobKind, Summary, Tally};
+use crate::recorded::ExactKind;
 use crate::retry::NOTABLE_SILENCE;
 
 /// The maximum number of rejected objects that are printed; `rejects.jsonl` has all.

@@ -8,12 +8,12 @@ use crate::cli::numbers;
 use crate::cli::render::size_text_if_backup;
 use crate::cli::report::account;
 use crate::commands;
-use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::{counted, counted_of, grouped};
 use crate::event::Plan;
 use crate::journal::history::History;
 use crate::journal::{Listed, Obligation, State, StateDir};
 use crate::printed;
+use crate::recorded::{ExactKind, RecordedJob};
 
 /// The maximum number of notes that `jobs show` prints. The report has all notes of a job.
 const MAX_SHOWN_NOTES: usize = 10;

@@ -11,12 +11,12 @@ use crate::cli::numbers;
 use crate::cli::render::{clean, size_text_if_backup};
 use crate::cli::report::{account, plot, tables};
 use crate::commands;
-use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::journal::history::History;
 use crate::journal::{State, StateDir};
 use crate::printed;
+use crate::recorded::{ExactKind, RecordedJob};
 
 /// The policy that forbids scripts and other files: whatever a name in the page may contain, a browser loads and runs
 /// nothing.

@@ -10,10 +10,11 @@ use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::request::AccessOptions;
-use crate::commands::{self, SavedAccess, Session, run_on_blocking_thread};
+use crate::commands::{self, SavedAccess};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::Verdict;
 use crate::printed::PrintedCommand;
+use crate::session::{Session, run_on_blocking_thread};
 
 impl RolesAndUsersFlags {
     /// The options for adding roles and users in a restore or a copy; `None` without `--with-access`.
@@ -95,7 +96,7 @@ pub(super) async fn restore_if_access_only(
     };
     let from = destination(choice.from.as_deref().unwrap_or_default())?;
     let saved = SavedAccess {
-        from: commands::absolute_path(&from)?,
+        from: crate::live::lookup::absolute_path(&from)?,
         run: id.clone(),
         cluster: choice.cluster_label.clone(),
     };

@@ -15,15 +15,14 @@ use crate::cli::flags::restore::{
     ArchiveChoiceFlags, DEFAULT_ARCHIVE_FOLDER, RestoreArgs, is_latest, is_path,
 };
 use crate::cli::flags::values::expand_list;
-use crate::commands::{
-    self, ArchiveChoice, ChosenArchives, OpenedArchives, Scope, Session, StandIns, WantedState,
-    run_on_blocking_thread,
-};
+use crate::commands::OpenedArchives;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::{Event, Reporter as _, Silent};
+use crate::inventory::{self, ArchiveChoice, ChosenArchives, Scope, StandIns, WantedState};
 use crate::journal::StateDir;
 use crate::model::{CollectionName, is_meant};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::{Session, run_on_blocking_thread};
 use crate::storage::Destination;
 
 /// The hint for `latest` or `latest:COLLECTION` without a destination, unless a file has that name.
@@ -127,7 +126,7 @@ impl CommandContext {
         let session = session()?;
         let from = destination(from)?;
         let found = run_on_blocking_thread(move || {
-            commands::find_archives_and_stand_ins(&session, &from, &ids)
+            inventory::find_archives_and_stand_ins(&session, &from, &ids)
         })
         .await;
         let (found, stand_ins) = found.map_err(|error| match hint {
@@ -260,7 +259,7 @@ impl CommandContext {
         let session = self.session_for_archive_selection()?;
         let place = destination(from)?;
         let chosen =
-            run_on_blocking_thread(move || commands::choose_archives(&session, &place, &choice))
+            run_on_blocking_thread(move || inventory::choose_archives(&session, &place, &choice))
                 .await;
         let mut chosen = chosen.map_err(|error| match self.hint_for_split_time(args) {
             Some(hint) if matches!(error.kind(), Kind::NotFound | Kind::Usage) => {

@@ -17,12 +17,14 @@ use crate::cli::run::{CommandContext, CommandOutcome, pipes, unfinished};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::{AccessOptions, KeptPeriods};
 use crate::commands::run::unlisted_collections::EarlierBackups;
-use crate::commands::{self, BlockedUntil, FruitlessBackup, Inactive, Labels, Session};
+use crate::commands::{self, BlockedUntil, FruitlessBackup, Labels};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
+use crate::live::source::Inactive;
 use crate::model::{CollectionName, Selector};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::session::Session;
 use crate::storage::StorageWriteOptions;
 
 pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<CommandOutcome> {
@@ -122,7 +124,7 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         .map(|error| with_hint_for_forbidden(error, &forbidden, &destination));
 
     if args.resume.resume && !args.dry_run && !done.is_step {
-        let place = commands::absolute_path(&destination).ok();
+        let place = crate::live::lookup::absolute_path(&destination).ok();
         let failed_at = if done.error.is_some() {
             place.as_deref()
         } else {

@@ -7,8 +7,8 @@ mod rows;
 
 use super::{CommandContext, CommandOutcome, drill, keys, runs};
 use crate::cli::flags::backups::{BackupsCommand, ScopeArgs, destination};
-use crate::commands::Scope;
 use crate::error::Result;
+use crate::inventory::Scope;
 
 pub(super) async fn run(run: &CommandContext, command: &BackupsCommand) -> Result<CommandOutcome> {
     match command {

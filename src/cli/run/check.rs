@@ -14,13 +14,16 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::several::choose_collections;
 use crate::cli::run::{CommandContext, CommandOutcome, unfinished_job_policy};
 use crate::commands::request::{CheckOptions, LeftOut, Work};
-use crate::commands::{self, CheckReport, Miss, Outcome, Server, Session};
+use crate::commands::{self, CheckReport};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::job::Verdict;
+use crate::live::indexes::Miss;
 use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::server::Server;
+use crate::session::{Outcome, Session};
 use crate::weaviate::Index;
 
 pub(super) async fn run(run: &CommandContext, args: &CheckArgs) -> Result<CommandOutcome> {

@@ -33,7 +33,7 @@ impl JobStateLocation {
         let Some(typed) = line.command.checkpoint_location() else {
             return Ok(JobStateLocation::default());
         };
-        let place = commands::absolute_path(&destination(typed)?)?;
+        let place = crate::live::lookup::absolute_path(&destination(typed)?)?;
         let home = home?;
         let scratch = if line.command.is_dry_run() {
             std::env::temp_dir()

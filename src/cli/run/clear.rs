@@ -12,10 +12,11 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::EncryptTo;
-use crate::commands::{ClearInactive, ClearMethod, Unfinished};
+use crate::commands::{ClearInactive, ClearMethod};
 use crate::error::{Kind, Result};
 use crate::model::{CollectionName, is_pattern};
 use crate::printed::{self, Flag};
+use crate::session::Unfinished;
 
 /// The settings for the backup that `--backup-to` makes before a command deletes data.
 pub(super) struct PreDeletionBackupSettings {

@@ -138,7 +138,7 @@ async fn list(run: &CommandContext, args: &LsArgs) -> Result<CommandOutcome> {
             Kind::NotFound,
             format!("there is no collection `{name}` at {}", connection.url),
         )
-        .with_hint(commands::hint_for(name, &names))),
+        .with_hint(crate::live::lookup::hint_for(name, &names))),
     }
 }
 

@@ -17,13 +17,13 @@ use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::commands::request::{DrillSettings, LeftOut, Work};
-use crate::commands::{
-    self, ArchiveChoice, Archived, DrillResult, Freshness, Scope, Session, run_on_blocking_thread,
-};
+use crate::commands::{self, DrillResult};
 use crate::count::{grouped, some_of};
 use crate::error::{Error, Kind, Result};
+use crate::inventory::{self, ArchiveChoice, Archived, Freshness, Scope};
 use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::{Session, run_on_blocking_thread};
 
 pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<CommandOutcome> {
     let settings = DrillSettings {
@@ -45,7 +45,7 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
         from.clone_from(&folder);
         let session = session.clone();
         let (Archived { entry, .. }, path) =
-            run_on_blocking_thread(move || commands::show_archive(&session, &folder, &file))
+            run_on_blocking_thread(move || inventory::show_archive(&session, &folder, &file))
                 .await?;
         names = vec![entry.collection];
         cluster = Some(entry.cluster);
@@ -75,14 +75,14 @@ pub(super) async fn run(run: &CommandContext, args: &DrillArgs) -> Result<Comman
                 is_for_drill: true,
                 ..ArchiveChoice::default()
             };
-            commands::choose_archives(&session, &from, &choice)
+            inventory::choose_archives(&session, &from, &choice)
         };
         let mut chosen = latest(names.clone(), exclude).map_err(|error| {
             let error = match &jobs {
                 Some(jobs) => commands::mention_job_without_archive(jobs, error),
                 None => error,
             };
-            commands::as_loss_of_last_archive(&session, &from, &names, error)
+            inventory::as_loss_of_last_archive(&session, &from, &names, error)
         })?;
         if let Some(path) = named {
             if !chosen.paths.contains(&path) {
@@ -252,7 +252,7 @@ impl RecentDrillRequirement {
             let session = session.clone();
             let from = from.to_owned();
             drills.0 =
-                run_on_blocking_thread(move || commands::list_drills(&session, &from)).await?;
+                run_on_blocking_thread(move || inventory::list_drills(&session, &from)).await?;
         }
         Ok(RecentDrillRequirement { max_age, drills })
     }

@@ -19,7 +19,6 @@ use crate::cli::flags::restore::is_path;
 use crate::cli::flags::{
     CommandLine, Environment, Refusal, env_file, retention_time, values, variable_name_for_flag,
 };
-use crate::commands;
 use crate::commands::request::KeptPeriods;
 use crate::error::{Error, Kind, Result};
 use crate::weaviate::Connection;
@@ -355,7 +354,7 @@ fn has_only_non_file_arguments(draft: &DraftCommandLine<'_>) -> bool {
 
 /// A form of a destination that is the same for all its spellings, for comparisons.
 fn normalised_destination(typed: &str) -> Option<String> {
-    let absolute = commands::absolute_path(&destination(typed).ok()?).ok()?;
+    let absolute = crate::live::lookup::absolute_path(&destination(typed).ok()?).ok()?;
     Some(absolute.trim_end_matches('/').to_owned())
 }
 

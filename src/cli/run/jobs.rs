@@ -20,14 +20,16 @@ use crate::cli::render::narrow_table::NarrowTableLayout;
 use crate::cli::report::{account, overview};
 use crate::cli::run::connect::override_node_addresses;
 use crate::cli::usage::usage_error_nothing_changed;
-use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, named};
 use crate::commands::request::{Task, Work};
-use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand, Servers, Session};
+use crate::commands::{self, Endpoint, JobOrRun, RecordedCommand};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Plan;
 use crate::journal::{Listed, State, StateDir};
 use crate::printed::{self, Flag, PrintedCommand};
+use crate::recorded::{JobList, RecordedJob, RunState, RunStatus, named};
+use crate::session::Session;
+use crate::session::server::Servers;
 
 pub(super) async fn run(run: &CommandContext, command: &JobsCommand) -> Result<CommandOutcome> {
     match command {
@@ -413,7 +415,7 @@ pub(super) async fn retry_rejects(
     id: &str,
 ) -> Result<CommandOutcome> {
     let session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
-    let id = commands::find_job(&session.state, id)?;
+    let id = crate::recorded::named::find_job(&session.state, id)?;
     let options = commands::options_to_resend_rejects(&session, &id, args.definition.force_schema)?;
     let job = commands::state_of_job(&session.state, &id)?;
     let ends = reconnect_for_request(run, &RecordedCommand::load_from_job(&session.state, &job)?)?;

@@ -16,11 +16,12 @@ use crate::cli::flags::values::expand_some;
 use crate::cli::flags::{CommandLine, Environment, variable_name_for_flag};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::EncryptTo;
-use crate::commands::{self, Outcome, Scope, run_on_blocking_thread};
 use crate::count::counted;
 use crate::disk;
 use crate::disk::SyncFile as _;
 use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::inventory::{self, Scope};
+use crate::session::{Outcome, run_on_blocking_thread};
 
 /// Completes the typed encryption settings with those of the profile. A flag replaces the profile's setting. A typed
 /// passphrase replaces its recipients, too.
@@ -200,7 +201,7 @@ pub(super) async fn rekey(run: &CommandContext, args: &RekeyArgs) -> Result<Comm
         cluster: args.scope.cluster_label.clone(),
     };
     let rekeyed =
-        run_on_blocking_thread(move || commands::rekey(&session, &from, &scope, &recipients))
+        run_on_blocking_thread(move || inventory::rekey(&session, &from, &scope, &recipients))
             .await?;
 
     let mut all = Outcomes::default();

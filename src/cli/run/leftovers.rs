@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use crate::cli::screen::Screen;
-use crate::commands::find_all_leftovers;
 use crate::error::Error;
 use crate::journal::StateDir;
+use crate::live::tenants::borrowed::find_all_leftovers;
 use crate::printed;
 
 /// The jobs whose blocked writes and activated tenants a command reports when it exits.

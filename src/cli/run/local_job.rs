@@ -8,11 +8,11 @@ use super::connect;
 use super::keys::key_settings_with_profile;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
-use crate::commands::recorded::{JobList, RunState};
 use crate::commands::request::Work;
 use crate::commands::{JobOrRun, RecordedCommand};
 use crate::error::Result;
 use crate::journal::StateDir;
+use crate::recorded::{JobList, RunState};
 
 /// What a backup says if its job is in the state directory although it has a checkpoint.
 pub(super) const NOTE: &str = "without --index-key, an encrypted backup stores its job only in the \

@@ -12,14 +12,14 @@ use crate::cli::flags::restore::parse_renames;
 use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::run::checkpoint::JobStateLocation;
 use crate::cli::run::{CommandContext, same_command, unfinished};
-use crate::commands::recorded::meant::{self, MeantJob, TypedWords};
-use crate::commands::{self, read_first_command};
+use crate::commands::read_first_command;
 use crate::count::join_names_for_display;
 use crate::error::{Error, Kind, Remedy};
 use crate::job::JobKind;
 use crate::journal::StateDir;
 use crate::model::CollectionName;
 use crate::printed::{self, PrintedCommand, Verb};
+use crate::recorded::meant::{self, MeantJob, TypedWords};
 
 /// The greatest number of jobs that one hint names.
 const MAX_NAMED_JOBS: usize = 3;
@@ -86,7 +86,7 @@ impl<'a> ResumingCommand<'a> {
         Some(TypedWords {
             kind: self.kind,
             names,
-            paths: paths.flat_map(commands::absolute_path).collect(),
+            paths: paths.flat_map(crate::live::lookup::absolute_path).collect(),
             server,
             lacks_collection: error.kind() == Kind::NotFound && self.kind != JobKind::Restore,
         })

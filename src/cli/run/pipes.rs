@@ -5,11 +5,10 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::PathBuf;
 
 use super::{CommandContext, CommandOutcome};
-use crate::commands::Session;
-use crate::commands::pipes::{self, Delivery};
-use crate::commands::run_on_blocking_thread;
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::pipes::{self, Delivery};
+use crate::session::{Session, run_on_blocking_thread};
 
 /// What messages call the archive on standard input.
 const STDIN_NAME: &str = "standard input";

@@ -7,7 +7,7 @@ use crate::cli::run::CommandContext;
 use crate::cli::run::connect::{ServerChoice, override_node_addresses};
 use crate::cli::run::ends::SideArgument;
 use crate::cli::run::request::Connections;
-use crate::commands::End;
+use crate::compare::diff::End;
 use crate::error::Result;
 use crate::weaviate::{Consistency, Replicas};
 

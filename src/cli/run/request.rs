@@ -16,14 +16,16 @@ use crate::cli::run::{CommandContext, CommandOutcome};
 use crate::cli::screen::{Screen, Slot};
 use crate::commands::request::{Access, RequiredAccess};
 use crate::commands::run::{Caller, CollectionResult};
-use crate::commands::session::question::Confirm;
-use crate::commands::{OperationFuture, Server, Servers, Session, read_archive_outline};
 use crate::count::counted;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::inventory::read_archive_outline;
 use crate::job::{JobId, Verdict};
 use crate::printed::PrintedCommand;
+use crate::session::question::Confirm;
+use crate::session::server::{Server, Servers};
+use crate::session::{OperationFuture, Session};
 
 impl From<Access> for Purpose {
     fn from(access: Access) -> Self {

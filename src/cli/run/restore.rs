@@ -20,12 +20,13 @@ use crate::cli::run::archives::refuse_target_name_among_archives;
 use crate::cli::run::clear::PreDeletionBackupSettings;
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::LeftOut;
-use crate::commands::{
-    self, ChosenArchives, CommonRestoreOptions, OpenedArchives, Reshape, Session,
-};
+use crate::commands::{self, CommonRestoreOptions, OpenedArchives};
 use crate::error::{AdvisedOption, Error, IoContext, Kind, Remedy, Result};
+use crate::inventory::{self, ChosenArchives};
 use crate::model::{CollectionName, Definition};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::receiver::Reshape;
+use crate::session::Session;
 use crate::storage::read_small_text;
 
 /// Restores archives, or the one on standard input.
@@ -186,7 +187,7 @@ pub(super) fn build_restore_request(
     left_out: Vec<LeftOut>,
 ) -> Result<Request> {
     // The order in which the archives are named is no part of the job.
-    commands::sort_by_absolute_path(&mut requests, |options| &options.archive)?;
+    crate::live::lookup::sort_by_absolute_path(&mut requests, |options| &options.archive)?;
     if args.choice.from.is_some() {
         requests.iter().for_each(|it| announce_archive(run, it));
     }
@@ -285,7 +286,8 @@ fn backup_before_deletion_settings(
     if args.replace
         && let Some(folder) = &folder
         && let Some(from) = &args.choice.from
-        && commands::absolute_path(folder)? == commands::absolute_path(&destination(from)?)?
+        && crate::live::lookup::absolute_path(folder)?
+            == crate::live::lookup::absolute_path(&destination(from)?)?
     {
         let message = "the archive of --backup-to would become the latest one at --from";
         return Err(
@@ -324,7 +326,7 @@ async fn find_explicitly_named_archives(
         .await?;
     points.extend(replacements.iter().cloned());
     if !replacements.is_empty() {
-        commands::substitute_user_chosen_archives(
+        inventory::substitute_user_chosen_archives(
             &run.session_for_archive_selection()?,
             paths.iter_mut().collect(),
             &replacements,

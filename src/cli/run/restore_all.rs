@@ -13,13 +13,12 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
 use crate::commands::request::{LeftOut, RestoreAllRequest};
-use crate::commands::{
-    self, ChosenArchives, EarlierRestore, OpenedArchives, RestoreOperation, Session, StandIns,
-    Triage, Triaged, Unfinished,
-};
+use crate::commands::{EarlierRestore, OpenedArchives, RestoreOperation, Triage, Triaged};
 use crate::error::{Error, Kind, Result};
+use crate::inventory::{self, ChosenArchives, StandIns};
 use crate::job::Verdict;
 use crate::printed;
+use crate::session::{Session, Unfinished};
 
 pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<CommandOutcome> {
     let from = args.choice.from.as_deref().unwrap_or_default();
@@ -99,7 +98,7 @@ fn build_restore_all_request(
     args: &RestoreArgs,
     from: &str,
 ) -> Result<RestoreAllRequest> {
-    let place = commands::absolute_path(&destination(from)?)?;
+    let place = crate::live::lookup::absolute_path(&destination(from)?)?;
     let label = args.choice.cluster_label.as_ref();
     let mut exclude = expand_list(&args.choice.exclude)?;
     exclude.sort();
@@ -150,7 +149,7 @@ async fn archives_of_unfinished_job(
         .await?;
     replacements.extend(named);
     let session = run.session_for_archive_selection()?;
-    commands::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
+    inventory::substitute_user_chosen_archives(&session, paths.iter_mut().collect(), &replacements)
         .map_err(|error| {
             let id = &earlier.job.job;
             error.with_hint(format!(

@@ -8,9 +8,10 @@ use crate::catalog::RunMember;
 use crate::cli::numbers::format_to_minute;
 use crate::cli::render::narrow_table::{NarrowTableLayout, uniform_columns};
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, ArchiveFate, ListedRun, Scope, run_on_blocking_thread};
 use crate::count::{grouped, some_of};
 use crate::error::Result;
+use crate::inventory::{self, ArchiveFate, ListedRun, Scope};
+use crate::session::run_on_blocking_thread;
 
 const HEADING: [&str; 8] = [
     "run",
@@ -29,7 +30,7 @@ pub(super) async fn list(
     scope: Scope,
 ) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
-    let all = run_on_blocking_thread(move || commands::list_runs(&session, &from, &scope)).await?;
+    let all = run_on_blocking_thread(move || inventory::list_runs(&session, &from, &scope)).await?;
     if run.line.output.json {
         for listed in &all {
             run.screen

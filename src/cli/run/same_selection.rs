@@ -10,11 +10,11 @@ use crate::cli::run::request::Connections;
 use crate::cli::run::surroundings::{RecordedInvocation, restore_selection_hash};
 use crate::cli::run::{CommandContext, unfinished};
 use crate::commands::request::LeftOut;
-use crate::commands::{
-    self, ChosenArchives, EarlierRestore, RepeatedRestore, Session, run_on_blocking_thread,
-};
+use crate::commands::{self, EarlierRestore, RepeatedRestore};
 use crate::error::{Error, Result};
 use crate::event::Silent;
+use crate::inventory::{self, ChosenArchives};
+use crate::session::{Session, run_on_blocking_thread};
 
 /// Lets `col restore --all --resume` continue its `earlier` job. If that job cannot continue, sets up `session` to
 /// restart it.
@@ -178,7 +178,8 @@ async fn choose_archives_silently(
     let choice = run.archive_choice(&args.files, &args.choice, from).await?;
     let from = destination(from)?;
     let chosen =
-        run_on_blocking_thread(move || commands::choose_archives(&session, &from, &choice)).await?;
+        run_on_blocking_thread(move || inventory::choose_archives(&session, &from, &choice))
+            .await?;
     let all = chosen.collections.iter().zip(chosen.paths);
     Ok(all
         .filter(|&(name, _)| earlier.job.spec.identity.collections.contains(name))

@@ -1,12 +1,13 @@
 //! Which collections the user means by names and patterns.
 
+use crate::commands;
 use crate::commands::request::LeftOut;
 use crate::commands::run::unlisted_collections::EarlierBackups;
-use crate::commands::{self, Session};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::model::{CollectionName, Definition, Selector, is_meant, is_pattern};
 use crate::printed;
+use crate::session::Session;
 use crate::weaviate::Connection;
 
 /// The collections that a [`Selector`] matches on a server, and its patterns that match none.

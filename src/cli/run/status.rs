@@ -24,7 +24,7 @@ pub(super) async fn run(run: &CommandContext, args: &StatusArgs) -> Result<Comma
     let connected = run.connect(Purpose::Read)?;
     let mut session = run.read_only_session()?;
     session.state = run.read_only_state_dir()?;
-    let from = commands::absolute_path(&destination(&args.scope.from)?)?;
+    let from = crate::live::lookup::absolute_path(&destination(&args.scope.from)?)?;
     let selector = Selector {
         names: args.scope.collections.clone(),
         all: args.scope.collections.is_empty(),

@@ -19,9 +19,10 @@ use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::restore::is_latest;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobStateLocation;
-use crate::commands::{JobOrRun, RecordedCommand, absolute_path};
+use crate::commands::{JobOrRun, RecordedCommand};
 use crate::error::Result;
 use crate::journal::StateDir;
+use crate::live::lookup::absolute_path;
 
 /// The connection flags that a job records with its command line, by the names of their struct fields. The job's state
 /// has the other connection settings.

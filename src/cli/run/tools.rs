@@ -19,7 +19,7 @@ use crate::sandbox::{Sandbox, Settings};
 pub(super) async fn health(run: &CommandContext) -> Result<CommandOutcome> {
     let connected = run.connect(Purpose::Read)?;
     let session = run.read_only_session()?;
-    let plan = commands::health(&session, &connected.connection).await?;
+    let plan = crate::live::health::health(&session, &connected.connection).await?;
     let plan = run.screen.with_origin(&plan);
     run.print_plan("health", &plan)?;
     Ok(CommandOutcome::default())

@@ -16,16 +16,14 @@ use crate::cli::output::{Out, Paint};
 use crate::cli::render::clean;
 use crate::cli::run::checkpoint::JobStateLocation;
 use crate::cli::run::{CommandContext, CommandOutcome, connect, jobs};
-use crate::commands::recorded::continued::{NeedsId, NotContinued};
-use crate::commands::recorded::{
-    ExactKind, JobList, RecordedJob, RunState, continued, named, unfinished,
-};
-use crate::commands::{self, read_first_command};
+use crate::commands::read_first_command;
 use crate::count::{counted, counted_of};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 use crate::printed::{self, PrintedCommand, Verb};
+use crate::recorded::continued::{self, NeedsId, NotContinued};
+use crate::recorded::{ExactKind, JobList, RecordedJob, RunState, named, unfinished};
 
 /// Turns a command without a job into `jobs resume ID` or `jobs show ID`, if there is no doubt about the job. Other lines
 /// stay as they are.
@@ -171,7 +169,7 @@ pub(super) fn mention_other_unfinished_backups(
 /// The flags of a backup or a restore that `jobs resume` honours although it has no such flags itself.
 fn flags_honoured_by_jobs_resume(line: &CommandLine, job: &State) -> &'static [&'static str] {
     let output = line.given_flag_values("output").and_then(|words| {
-        commands::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()
+        crate::live::lookup::absolute_path(&destination(words.first()?.to_str()?).ok()?).ok()
     });
     if output.as_ref() == Some(&job.spec.identity.target) {
         &["resume", "verify", "output"]

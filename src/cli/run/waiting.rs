@@ -9,8 +9,8 @@ use super::CommandContext;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::job::TuningArgs;
 use crate::cli::flags::{Command, CommandLine};
-use crate::commands::{FIRST_LOOK, Session};
 use crate::error::Result;
+use crate::session::{FIRST_LOOK, Session};
 
 /// True if the command will ask for a confirmation at a terminal.
 fn will_prompt(line: &CommandLine) -> bool {

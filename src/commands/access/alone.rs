@@ -9,14 +9,15 @@ use std::path::Path;
 use crate::catalog::RunRecord;
 use crate::commands::access::stored;
 use crate::commands::access::transfer::Transfer;
-use crate::commands::inventory::{self, runs::Runs};
 use crate::commands::request::AccessOptions;
-use crate::commands::session::server::Server;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
+use crate::inventory;
+use crate::inventory::runs::Runs;
 use crate::job::Verdict;
 use crate::model::AccessRules;
 use crate::printed::{self, Flag};
+use crate::session::server::Server;
+use crate::session::{Session, run_on_blocking_thread};
 
 /// Names the backup run whose roles and users are restored, and its destination.
 pub(crate) struct SavedAccess {

@@ -8,12 +8,12 @@ use std::path::Path;
 use crate::archive::Archive;
 use crate::catalog::{AccessSummary, RunRecord};
 use crate::commands::access::stored;
-use crate::commands::inventory::describe_run_briefly;
-use crate::commands::inventory::runs::Runs;
-use crate::commands::session::Session;
 use crate::error::Result;
+use crate::inventory::describe_run_briefly;
+use crate::inventory::runs::Runs;
 use crate::model::AccessRules;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::session::Session;
 use crate::storage::Storage;
 
 /// The flags with which a restore also brings back the roles and users of `run`. The list is empty if the run has saved

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::archive::Archive;
 use crate::archive::encryption::{Recipients, keyring};
 use crate::catalog::{AccessSummary, RunFiles, RunRecord};
-use crate::commands::inventory::runs::Runs;
 use crate::commands::request::EncryptTo;
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::runs::Runs;
 use crate::model::AccessRules;
+use crate::session::Session;
 use crate::storage::Storage;
 use crate::storage::small_file::to_bytes;
 

@@ -16,15 +16,15 @@ use crate::commands::access::{
     check_version_and_read_rules, connect_and_read_rules, drop_nameless_permissions, stored,
 };
 use crate::commands::request::{AccessOptions, Request, Work};
-use crate::commands::session::server::{Server, Servers};
-use crate::commands::session::{
-    OperationFuture, Outcome, Session, is_missing_permission_error, is_permanent_refusal,
-};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::Verdict;
 use crate::model::{AccessItem, AccessRules, CollectionName, HolderKind, User};
+use crate::session::server::{Server, Servers};
+use crate::session::{
+    OperationFuture, Outcome, Session, is_missing_permission_error, is_permanent_refusal,
+};
 use crate::weaviate::{Client, Role};
 
 const INCOMPLETE: &str = "incomplete: some roles, users or assignments are missing at the target";

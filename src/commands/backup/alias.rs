@@ -9,8 +9,8 @@ use crate::catalog::ALIAS_TAG;
 use crate::commands::backup::job_settings::backup_job_identity;
 use crate::commands::driver::Driver;
 use crate::commands::request::BackupOptions;
-use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
+use crate::session::server::Server;
 use crate::weaviate::{Collection, Role};
 
 /// Returns the backup options for the collection that an alias leads to, if a backup has ended with `refusal` because

@@ -12,14 +12,14 @@ use serde::{Deserialize, Serialize};
 use crate::archive::encryption::Recipients;
 use crate::archive::{Archive, Base, BaseIndex, Format, Workspace, tenants_hash};
 use crate::catalog::is_differential_archive_name;
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::{Archived, Listing};
-use crate::commands::live::lookup;
 use crate::commands::request::{BackupOptions, Differential, EncryptTo};
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::inventory::new_archives::NewArchives;
+use crate::inventory::{Archived, Listing};
 use crate::journal::JobFolder;
+use crate::live::lookup;
+use crate::session::Session;
 use crate::storage::{Storage, is_cold_storage_error};
 
 const FILE: &str = "lineage";

@@ -12,18 +12,18 @@ use std::time::Duration;
 
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::{BackupOptions, BlockedUntil};
-use crate::commands::live::assurance::check_completeness_provable;
-use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::WriteBlock;
-use crate::commands::live::source::InspectedSource;
-use crate::commands::session::Session;
-use crate::commands::session::estimate::{
-    add_write_block_estimate, check_write_block_limit, estimate_read_time,
-};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::journal::{JobFolder, Note, State};
+use crate::live::assurance::check_completeness_provable;
+use crate::live::obligations;
+use crate::live::obligations::blocked_writes::WriteBlock;
+use crate::live::source::InspectedSource;
 use crate::model::Tenant;
+use crate::session::Session;
+use crate::session::estimate::{
+    add_write_block_estimate, check_write_block_limit, estimate_read_time,
+};
 use crate::weaviate::{Client, ShardStatus, reports_refused_batches};
 use watch::{BlockWatch, BlockWatchedSource, UNBLOCKED};
 

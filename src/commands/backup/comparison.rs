@@ -8,23 +8,22 @@ use crate::archive::Archive;
 use crate::commands::backup::DECRYPTED;
 use crate::commands::backup::facts::BackupFacts;
 use crate::commands::backup::job::{Backup, open_archive_without_decrypting};
-use crate::commands::compare::diff::{
+use crate::compare::diff::{
     BackupComparison, Comparison, Difference, InspectedCollection, LATE, recreated_source_error,
     verify_backup,
 };
-use crate::commands::compare::verify::stage;
-use crate::commands::compare::verify::stage::Verification;
-use crate::commands::inventory::record;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{IdentityDoubt, IsSameCollection};
-use crate::commands::live::progress::is_not_worth_recording;
-use crate::commands::live::{lookup, obligations};
-use crate::commands::proof::{IntactArchive, announce_check_from_start};
-use crate::commands::session::run_on_blocking_thread;
+use crate::compare::verify::stage::{self, Verification};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
+use crate::inventory::record;
 use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
+use crate::live::handle::CollectionHandle;
+use crate::live::identity::{IdentityDoubt, IsSameCollection};
+use crate::live::progress::is_not_worth_recording;
+use crate::live::{lookup, obligations};
+use crate::proof::{IntactArchive, announce_check_from_start};
+use crate::session::run_on_blocking_thread;
 
 /// The comparison of an archive with its collection.
 enum Compared {

@@ -7,15 +7,15 @@
 use std::path::Path;
 
 use crate::archive::Format;
-use crate::commands::live::lookup;
-use crate::commands::recorded::notes::{ARCHIVE, time_since};
-use crate::commands::recorded::{RecordedJob, past, unfinished};
 use crate::commands::request::BackupOptions;
-use crate::commands::session::{Session, Unfinished};
 use crate::disk;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{State, StateDir};
+use crate::live::lookup;
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::recorded::notes::{ARCHIVE, time_since};
+use crate::recorded::{RecordedJob, past, unfinished};
+use crate::session::{Session, Unfinished};
 use crate::storage::{self, Local, Storage as _};
 
 /// The folder at a destination that holds the records of runs. The folder stays when all archives are deleted.

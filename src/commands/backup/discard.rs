@@ -8,21 +8,21 @@ use crate::commands::backup::destination::is_destination_gone;
 use crate::commands::backup::job_settings::{backup_job_identity, open_job_destination};
 use crate::commands::backup::{BASE, lease, only_copy};
 use crate::commands::driver::checkpoint::take_over_log;
-use crate::commands::live::identity::{check_server_address_unchanged, is_at_job_address};
-use crate::commands::live::obligations;
-use crate::commands::recorded::notes::{ARCHIVE, JOURNAL_LOST};
-use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::request::BackupOptions;
-use crate::commands::session::cancel::drop_obligations_and_delete_job;
-use crate::commands::session::server::Server;
-use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
 use crate::journal::{JobFolder, State};
+use crate::live::identity::{check_server_address_unchanged, is_at_job_address};
+use crate::live::obligations;
 use crate::model::CollectionName;
+use crate::recorded::notes::{ARCHIVE, JOURNAL_LOST};
+use crate::recorded::{RecordedJob, unfinished};
+use crate::session::cancel::drop_obligations_and_delete_job;
+use crate::session::server::Server;
+use crate::session::{Session, has_published_archive};
 use crate::storage::Staging;
 use crate::weaviate::Role;
 
-pub(super) use crate::commands::recorded::notes::DISCARDED;
+pub(super) use crate::recorded::notes::DISCARDED;
 
 /// Removes an unfinished backup: its hidden archive, its lease and its folder.
 pub(super) fn discard_unfinished_backup(

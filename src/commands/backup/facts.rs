@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::archive::TenantState;
-use crate::commands::compare::verify::stage::Verification;
-use crate::commands::session::facts::require_stage_result;
+use crate::compare::verify::stage::Verification;
 use crate::engine;
 use crate::error::Result;
 use crate::model::Definition;
+use crate::session::facts::require_stage_result;
 
 /// The stages of a backup that run before and after its objects are read.
 #[derive(Clone, Copy, Debug)]

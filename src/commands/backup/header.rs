@@ -17,14 +17,14 @@ use crate::commands::backup::job::{Backup, SEALED_STATE};
 use crate::commands::backup::source_fingerprint::TRAITS;
 use crate::commands::backup::stream::PipedDocument;
 use crate::commands::backup::{ARCHIVE_KEY, BackupOptions, CLUSTER, FILLER, SERVER_VERSION};
-use crate::commands::inventory::encode_omitted_tenants_note;
-use crate::commands::live::quantizers;
-use crate::commands::recorded::notes::{ARCHIVE, PUBLISHED, job_start_millis};
 use crate::error::{Error, IoContext as _, Kind, Restart, Result};
 use crate::format::Codec;
+use crate::inventory::encode_omitted_tenants_note;
 use crate::job::{Job, Verdict};
 use crate::journal::{Flag, JobFolder};
+use crate::live::quantizers;
 use crate::model::{CollectionName, Definition, HiddenObjects};
+use crate::recorded::notes::{ARCHIVE, PUBLISHED, job_start_millis};
 use crate::storage::{Local, Storage as _};
 use crate::{disk, engine};
 

@@ -9,16 +9,16 @@ use crate::archive::Options;
 use crate::commands::backup::blocked_writes::{record_block_time_limit, recorded_block_time_limit};
 use crate::commands::backup::sidecar_files::write_sidecar_file;
 use crate::commands::backup::{BackupOptions, BlockedUntil, KEEP_LAST};
-use crate::commands::compare::verify::stage;
-use crate::commands::live::lookup;
-use crate::commands::recorded::setting_names::{
-    APPEND_ONLY, CLUSTER_LABEL, NOTE, OUTPUT, READERS, TAGS, WRITES,
-};
-use crate::commands::recorded::{ExactKind, JobSettings};
 use crate::commands::request::{EncryptTo, Labels};
+use crate::compare::verify::stage;
 use crate::error::Result;
 use crate::job::{Identity, JobKind};
 use crate::journal::State;
+use crate::live::lookup;
+use crate::recorded::setting_names::{
+    APPEND_ONLY, CLUSTER_LABEL, NOTE, OUTPUT, READERS, TAGS, WRITES,
+};
+use crate::recorded::{ExactKind, JobSettings};
 use crate::retry::Policy;
 use crate::storage::{self, Storage, StorageWriteOptions};
 

@@ -9,11 +9,11 @@ use super::facts::BackupFacts;
 use super::job::Backup;
 use crate::archive::short_name;
 use crate::catalog::{RestoreMark, TenantHash, TenantsFromArchive};
-use crate::commands::compare::diff::SinceBackup;
-use crate::commands::live::tenants::temporary_activation::{
+use crate::compare::diff::SinceBackup;
+use crate::error::Result;
+use crate::live::tenants::temporary_activation::{
     record_use_by_others, tenants_to_deactivate, was_used_by_others,
 };
-use crate::error::Result;
 use crate::model::Tenant;
 
 impl Backup<'_> {

@@ -10,14 +10,14 @@ use crate::archive::Archive;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::second_attempt::READ_AGAIN;
 use crate::commands::backup::tenants::TenantRoster;
-use crate::commands::compare::diff::{LackingObjects, SLOWEST_WRITE, SinceBackup};
-use crate::commands::listing::key_merge::KeyStream as _;
-use crate::commands::listing::keys::Keys;
-use crate::commands::listing::reconcile;
-use crate::commands::live::progress::ListedObjects;
+use crate::compare::diff::{LackingObjects, SLOWEST_WRITE, SinceBackup};
 use crate::error::Result;
 use crate::job::Job;
 use crate::journal::{Encoding, JobRecord, OnDamage, OnRestart, OneFile};
+use crate::listing::key_merge::KeyStream as _;
+use crate::listing::keys::Keys;
+use crate::listing::reconcile;
+use crate::live::progress::ListedObjects;
 use crate::model::Tenant;
 
 /// The job's record of the objects that were written shortly before a repeated backup started. It holds a hash of each

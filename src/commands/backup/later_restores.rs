@@ -13,15 +13,15 @@ use super::tenants::TenantRoster;
 use super::{BackupOperation, FILLER, FollowUpBackup};
 use crate::archive::{Archive, short_name};
 use crate::catalog::RestoreMark;
-use crate::commands::inventory::restore_point_summary;
-use crate::commands::live::identity::IdentityMarks;
-use crate::commands::recorded::notes::{ARCHIVE, IMPORT};
-use crate::commands::recorded::{JobSettings, RecordedJob, past};
-use crate::commands::session::Session;
 use crate::error::Result;
+use crate::inventory::restore_point_summary;
 use crate::job::JobId;
 use crate::journal::{JobFolder, State};
+use crate::live::identity::IdentityMarks;
 use crate::model::CollectionName;
+use crate::recorded::notes::{ARCHIVE, IMPORT};
+use crate::recorded::{JobSettings, RecordedJob, past};
+use crate::session::Session;
 use crate::storage::Storage;
 
 /// The restores in the state directory that are unfinished or began since some time.

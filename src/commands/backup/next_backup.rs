@@ -7,11 +7,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::commands::driver::Driver;
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::recorded::notes::time_since;
-use crate::commands::session::{Outcome, Session, Unfinished, has_published_archive};
 use crate::error::Result;
+use crate::inventory::new_archives::NewArchives;
 use crate::journal::State;
+use crate::recorded::notes::time_since;
+use crate::session::{Outcome, Session, Unfinished, has_published_archive};
 
 /// Whether a new backup starts after an earlier job was finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

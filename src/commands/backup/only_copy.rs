@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use crate::archive::{Archive, Contents, Options};
 use crate::catalog::counts_for_cluster;
-use crate::commands::inventory::{Archived, Listing, salvage_advice};
-use crate::commands::recorded::notes::ARCHIVE;
-use crate::commands::session::{Session, has_published_archive};
 use crate::error::{Kind, Result};
+use crate::inventory::{Archived, Listing, salvage_advice};
 use crate::journal::State;
 use crate::printed;
+use crate::recorded::notes::ARCHIVE;
+use crate::session::{Session, has_published_archive};
 use crate::storage::{self, Local, Staging, Storage};
 
 /// The path at which the archive of a backup `job` lies until it is finished.

@@ -22,27 +22,27 @@ use super::{
     recorded_archive_name, source_fingerprint, unfinished_job, unrestorable_parts,
 };
 use crate::commands::backup::unmeasured::counts_as_complete_backup;
-use crate::commands::compare::verify::stage;
 use crate::commands::driver::{NewJob, Operation};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::read_marks::ArchivesInUse;
-use crate::commands::live::identity::{
+use crate::commands::request::{BackupOptions, Work};
+use crate::compare::verify::stage;
+use crate::earlier::{Earlier, Fate};
+use crate::error::{Error, Kind, Result};
+use crate::event::Plan;
+use crate::inventory::new_archives::NewArchives;
+use crate::inventory::read_marks::ArchivesInUse;
+use crate::job::{Bounds, Identity, Summary};
+use crate::journal::{JobFolder, Obligation, State};
+use crate::live::identity::{
     IdentityGuard, check_server_address_unchanged, unfinished_jobs_writing_to,
     warn_of_unfinished_writers,
 };
-use crate::commands::live::lookup::{self, LiveCollection};
-use crate::commands::live::source::{Inactive, InspectedSource, ReadScope, add_aliases_to_plan};
-use crate::commands::recorded::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
-use crate::commands::recorded::{ExactKind, JobSettings, RecordedJob};
-use crate::commands::request::{BackupOptions, Work};
-use crate::commands::session::shares::{PartOfPartitionedJob, SHARE};
-use crate::commands::session::{ClaimedJob, Outcome, Session, has_published_archive};
-use crate::error::{Error, Kind, Result};
-use crate::event::Plan;
-use crate::job::{Bounds, Identity, Summary};
-use crate::journal::{JobFolder, Obligation, State};
+use crate::live::lookup::{self, LiveCollection};
+use crate::live::source::{Inactive, InspectedSource, ReadScope, add_aliases_to_plan};
 use crate::model::{HiddenObjects, matches_glob};
+use crate::recorded::notes::{ARCHIVE, RESUME_COUNT, SERVER_START_TIME};
+use crate::recorded::{ExactKind, JobSettings, RecordedJob};
+use crate::session::shares::{PartOfPartitionedJob, SHARE};
+use crate::session::{ClaimedJob, Outcome, Session, has_published_archive};
 use crate::storage::Storage;
 use crate::sync::Mutex;
 

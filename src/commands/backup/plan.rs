@@ -4,18 +4,16 @@ use std::collections::BTreeSet;
 
 use crate::archive::ArchiveSink;
 use crate::commands::backup::BackupOptions;
-use crate::commands::live::lookup;
-use crate::commands::live::lookup::LiveCollection;
-use crate::commands::live::source::{Inactive, InspectedSource};
 use crate::commands::request::Request;
-use crate::commands::session::Session;
-use crate::commands::session::estimate;
-use crate::commands::session::estimate::{RequestCost, SampleEncoding};
 use crate::count::grouped;
 use crate::error::{Kind, Result};
 use crate::event::Plan;
+use crate::live::lookup::{self, LiveCollection};
+use crate::live::source::{Inactive, InspectedSource};
 use crate::model::{CollectionName, Definition, is_meant, is_pattern};
 use crate::pipe::{Selection, Sink};
+use crate::session::Session;
+use crate::session::estimate::{self, RequestCost, SampleEncoding};
 use crate::weaviate::{Client, Collection};
 
 /// The plan that is shown before a backup. `selected` is the number of objects that match the selection, if they were

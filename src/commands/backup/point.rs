@@ -23,17 +23,17 @@ use crate::catalog::{
     ArchiveRef, BackupContext, CatalogArchive, Condition, HistoryKey, PointRecord, PointSummary,
     ReadTenant, RecordedTenant, RestoreMark, RunRecord, SchemaShape, TenantHash,
 };
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::{
+use crate::commands::request::BackupOptions;
+use crate::error::Result;
+use crate::inventory::new_archives::NewArchives;
+use crate::inventory::{
     DestinationContents, describe_backup_filters, encode_restore_point_notes, unread_tenant_names,
 };
-use crate::commands::live::source::{Inactive, InspectedSource};
-use crate::commands::live::tenants::temporary_activation::was_used_by_others;
-use crate::commands::request::BackupOptions;
-use crate::commands::session::Session;
-use crate::error::Result;
 use crate::job::Job;
+use crate::live::source::{Inactive, InspectedSource};
+use crate::live::tenants::temporary_activation::was_used_by_others;
 use crate::model::{Definition, Tenant};
+use crate::session::Session;
 use crate::storage::Storage;
 
 /// How far in the future an archive that holds a tenant may be dated before its age counts as unknown.

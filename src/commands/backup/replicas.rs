@@ -4,13 +4,13 @@
 use crate::archive::ReplicaReadGuarantee;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::unmeasured::ONLY_UNMEASURED;
-use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::{AssuranceRecord, list_until_replicas_agree};
-use crate::commands::live::handle::Fields;
-use crate::commands::live::obligations::blocked_writes::is_write_block;
 use crate::error::Result;
 use crate::job::Verdict;
 use crate::journal::Note;
+use crate::listing::reconcile;
+use crate::live::assurance::{AssuranceRecord, list_until_replicas_agree};
+use crate::live::handle::Fields;
+use crate::live::obligations::blocked_writes::is_write_block;
 use crate::weaviate::CollectionSource;
 
 /// A note in the job's state that is true if every attempt so far has compared the pages that it read with other

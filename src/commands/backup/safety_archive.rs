@@ -8,18 +8,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::archive::split_path;
-use crate::commands::inventory::read_marks::{self, ArchivesInUse};
-use crate::commands::inventory::record;
-use crate::commands::live::lookup::absolute_path;
-use crate::commands::proof::{
-    IntactArchive, SafetyPromise, SafetyProof, announce_check_from_start,
-};
-use crate::commands::recorded::unfinished;
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
+use crate::inventory::read_marks::{self, ArchivesInUse};
+use crate::inventory::record;
 use crate::job::{JobId, Member};
 use crate::journal::{State, StateDir};
+use crate::live::lookup::absolute_path;
 use crate::printed;
+use crate::proof::{IntactArchive, SafetyPromise, SafetyProof, announce_check_from_start};
+use crate::recorded::unfinished;
+use crate::session::Session;
 use crate::sync::Mutex;
 
 /// A safety archive that this process relies on. Once this value is dropped, the archive stays protected from prunes

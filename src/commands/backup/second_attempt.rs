@@ -6,13 +6,13 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Removal};
 use crate::commands::backup::job::Backup;
-use crate::commands::live::identity::WitnessRenewalRule;
 use crate::commands::request::BackupOptions;
-use crate::commands::session::shares::SHARES;
-use crate::commands::session::{Session, has_published_archive};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Flag, Note, State};
+use crate::live::identity::WitnessRenewalRule;
+use crate::session::shares::SHARES;
+use crate::session::{Session, has_published_archive};
 use crate::storage::Storage;
 
 /// A note with the reason why another job must read all objects again.

@@ -5,12 +5,12 @@
 use crate::archive::DifferentialListKind;
 use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
-use crate::commands::live::handle::Fields;
-use crate::commands::session::shares::choose_lane_and_share_counts;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::{Bounds, Member};
+use crate::live::handle::Fields;
 use crate::model::ObjectId;
+use crate::session::shares::choose_lane_and_share_counts;
 
 impl Backup<'_> {
     /// The ranges of keys into which the backup is divided for its shares; `None` unless this attempt plans a

@@ -9,10 +9,10 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Options, tenants_hash};
-use crate::commands::live::identity::IdentityMarks;
-use crate::commands::live::source::InspectedSource;
-use crate::commands::session::Session;
 use crate::journal::{Holder, Note, State};
+use crate::live::identity::IdentityMarks;
+use crate::live::source::InspectedSource;
+use crate::session::Session;
 
 /// A note with the short hashes of objects and tenant names that identify the collection, separated by spaces.
 pub(super) const TRAITS: Note<String> = Note::named("traits");

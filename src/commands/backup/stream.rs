@@ -8,11 +8,11 @@ use std::sync::{Arc, OnceLock};
 
 use crate::archive::{ArchiveSink, Batch, Ending, Header, StreamedDocument, Trailer};
 use crate::commands::backup::blocked_writes::watch::BlockWatch;
-use crate::commands::session::pipes::Delivery;
 use crate::error::Result;
 use crate::format::Codec;
 use crate::job::{Lane, Receipt};
 use crate::pipe::{Appetite, Applied, Mask, Masked, Page, Sink};
+use crate::session::pipes::Delivery;
 use crate::sync::Mutex;
 
 /// The document that a running backup sends to a pipe.

@@ -9,23 +9,23 @@ use crate::commands::backup::blocked_writes::{is_still_blocked, resume_needs_wri
 use crate::commands::backup::discard::{DISCARDED, only_copy_of_job};
 use crate::commands::backup::tenants::TenantRoster;
 use crate::commands::backup::{BackupOperation, destination, lease, second_attempt};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::inventory::salvage_advice;
-use crate::commands::live::identity::{
+use crate::earlier::{Earlier, Fate};
+use crate::error::{Error, Result};
+use crate::inventory::salvage_advice;
+use crate::journal::State;
+use crate::live::identity::{
     self, CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Resumption,
     decide_whether_job_resumes, identify_collection, identify_collection_activating_tenants,
     moved_flag_vouches, record_moved_server_address, user_vouches_at_job_address,
 };
-use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::mark_blocks_as_temporary;
-use crate::commands::live::source::Inactive;
-use crate::commands::recorded::RecordedJob;
-use crate::commands::recorded::notes::{ARCHIVE, JOURNAL_LOST, time_since};
-use crate::commands::session::shares::PLANNED;
-use crate::commands::session::{Session, has_published_archive};
-use crate::error::{Error, Result};
-use crate::journal::State;
+use crate::live::obligations;
+use crate::live::obligations::blocked_writes::mark_blocks_as_temporary;
+use crate::live::source::Inactive;
 use crate::model::Definition;
+use crate::recorded::RecordedJob;
+use crate::recorded::notes::{ARCHIVE, JOURNAL_LOST, time_since};
+use crate::session::shares::PLANNED;
+use crate::session::{Session, has_published_archive};
 use crate::storage::{Staging, Storage};
 
 impl BackupOperation<'_> {

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use crate::archive::Trailer;
 use crate::commands::backup::job::Backup;
-use crate::commands::session::shares::{SHARE, SHARES};
 use crate::error::Result;
 use crate::event::{Event, Reporter};
 use crate::format::{DeclaredPropertiesAndVectors, Tallies, undeclared_member_paths};
@@ -17,6 +16,7 @@ use crate::job::Job;
 use crate::journal::{JobFolder, Note, State};
 use crate::model::{Definition, Key, Times};
 use crate::pipe::{Convert, Page, Vector, Visit, Walk};
+use crate::session::shares::{SHARE, SHARES};
 use crate::sync::Mutex;
 use crate::weaviate::unindexed_vectors;
 

@@ -7,13 +7,13 @@ use crate::commands::backup::completeness::{
 use crate::commands::backup::facts::{BackupFacts, Stage};
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::stream::StreamSink;
-use crate::commands::compare::verify::stage;
-use crate::commands::live::identity::replicas;
-use crate::commands::live::quantizers;
+use crate::compare::verify::stage;
 use crate::engine::{Ends, Verb};
 use crate::error::Result;
 use crate::event::Notice;
 use crate::job::{Job, Pass, Summary, Tally, Verdict};
+use crate::live::identity::replicas;
+use crate::live::quantizers;
 use crate::model::Tenant;
 use crate::printed;
 

@@ -8,16 +8,16 @@ use serde_json::json;
 use crate::archive::ObjectIndexEntry;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::LiveVersion;
-use crate::commands::compare::diff::{Change, LATE, LackingPart, SinceBackup};
-use crate::commands::compare::verify::stage::Verification;
-use crate::commands::listing::key_merge::{KeyMerge, KeysAfter, Pair};
-use crate::commands::live::progress::ListedObjects;
+use crate::compare::diff::{Change, LATE, LackingPart, SinceBackup};
+use crate::compare::verify::stage::Verification;
 use crate::count::{counted, grouped};
 use crate::error::Result;
 use crate::event::Notice;
 use crate::format::{Digest, Shape};
 use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
+use crate::listing::key_merge::{KeyMerge, KeysAfter, Pair};
+use crate::live::progress::ListedObjects;
 use crate::model::{Key, Times};
 
 /// The maximum number of differing objects that the report names.

@@ -5,18 +5,18 @@ use std::sync::Arc;
 use crate::archive::{DigestAndIndexVisitor, ObjectIndexEntry, SortedIndexEntries};
 use crate::commands::backup::blocked_writes::watch::BlockWatchedSource;
 use crate::commands::backup::job::Backup;
-use crate::commands::listing::key_merge::{KeyStream, Next};
-use crate::commands::listing::keys::PageItems;
-use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::progress::ListedObjects;
-use crate::commands::live::tenants::activation::{ActivatingSource, IfUnreadable};
-use crate::commands::session::has_published_archive;
 use crate::error::{Error, Result};
 use crate::format::{Digester, Shape};
 use crate::journal::KeyWalk;
+use crate::listing::key_merge::{KeyStream, Next};
+use crate::listing::keys::PageItems;
+use crate::listing::pages::Pages;
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::progress::ListedObjects;
+use crate::live::tenants::activation::{ActivatingSource, IfUnreadable};
 use crate::model::{Key, Times};
 use crate::pipe::{Budget, Page};
+use crate::session::has_published_archive;
 
 const PAGE: Budget = Budget::of(2_000, 4 << 20);
 

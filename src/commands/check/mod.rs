@@ -7,13 +7,13 @@ mod repair_writes;
 mod report;
 mod scan;
 
-use crate::commands::live::identity::warn_of_unfinished_writers;
-use crate::commands::recorded::unfinished;
 use crate::commands::request::CheckOptions;
-use crate::commands::session::server::Server;
-use crate::commands::session::{OperationFuture, Session};
 use crate::error::Result;
+use crate::live::identity::warn_of_unfinished_writers;
 use crate::printed;
+use crate::recorded::unfinished;
+use crate::session::server::Server;
+use crate::session::{OperationFuture, Session};
 use crate::weaviate::Role;
 pub(super) use repair::{cancel_repair, repair_collection, repair_tenants_within_job};
 pub(crate) use report::CheckReport;

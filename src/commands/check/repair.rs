@@ -14,31 +14,31 @@ use crate::commands::check::report::{CheckReport, LISTED};
 use crate::commands::check::scan::{Scan, ScanPlan};
 use crate::commands::copy::RepairedStandby;
 use crate::commands::driver::{Driver, NewJob, Operation};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::check_server_address_unchanged;
-use crate::commands::live::indexes::{
-    CheckGaps, RepairRounds, RewrittenObjects, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
-    reindexer_with_recorded_doubts, undo_nudges,
-};
-use crate::commands::live::obligations;
-use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::recorded::notes::RESUME_COUNT;
-use crate::commands::recorded::setting_names::REPAIR;
 use crate::commands::request::{CheckOptions, Work};
-use crate::commands::session::facts::require_stage_result;
-use crate::commands::session::question::{Question, Risk};
-use crate::commands::session::server::Server;
-use crate::commands::session::{self, ClaimedJob, OperationFuture, Outcome, Session};
 use crate::count::counted;
+use crate::earlier::{Earlier, Fate};
 use crate::engine::{self, Ends, Verb};
 use crate::error::Result;
 use crate::event::Plan;
 use crate::job::{Identity, Job, JobKind, Pass, Summary, Tally};
 use crate::journal::{JobFolder, Obligation, State};
+use crate::live::handle::CollectionHandle;
+use crate::live::identity::check_server_address_unchanged;
+use crate::live::indexes::{
+    CheckGaps, RepairRounds, RewrittenObjects, UNSTABLE_INDEX_MESSAGE, has_nudges_to_undo,
+    reindexer_with_recorded_doubts, undo_nudges,
+};
+use crate::live::obligations;
+use crate::live::permissions::{self, StepNeedingPermission};
 use crate::model::CollectionName;
 use crate::pipe::Group;
 use crate::printed;
+use crate::recorded::notes::RESUME_COUNT;
+use crate::recorded::setting_names::REPAIR;
+use crate::session::facts::require_stage_result;
+use crate::session::question::{Question, Risk};
+use crate::session::server::Server;
+use crate::session::{self, ClaimedJob, OperationFuture, Outcome, Session};
 use crate::weaviate::{Client, CollectionSink, CollectionSource, Role};
 
 /// Runs `col check --repair` for one collection as a job, which has the server index again the objects that searches

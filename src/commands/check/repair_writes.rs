@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::copy::RepairedStandby;
-use crate::commands::live::indexes::{IndexCheck, Miss, RewrittenObjects, keys_of_misses};
-use crate::commands::session::OperationFuture;
 use crate::error::Result;
 use crate::journal::JobFolder;
+use crate::live::indexes::{IndexCheck, Miss, RewrittenObjects, keys_of_misses};
 use crate::model::{Key, Tenant};
+use crate::session::OperationFuture;
 use crate::weaviate::Reindexer;
 
 /// The state with which one attempt of a repair has the server index objects again.

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::live::indexes::{
+use crate::count::{counted, some_of};
+use crate::job::Verdict;
+use crate::live::indexes::{
     CheckGaps, MISSING_FROM_INDEX, Miss, UNREACHED_BY_SEARCH, duplicate_vectors_message,
     keys_of_misses,
 };
-use crate::count::{counted, some_of};
-use crate::job::Verdict;
 use crate::model::Tenant;
 use crate::weaviate::Index;
 

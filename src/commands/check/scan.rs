@@ -8,19 +8,18 @@ use std::time::Duration;
 
 use crate::commands::check::repair_writes::Mending;
 use crate::commands::check::report::CheckReport;
-use crate::commands::listing::keys::Keys;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::indexes::{
+use crate::commands::request::CheckOptions;
+use crate::error::{Kind, Result};
+use crate::listing::keys::Keys;
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::indexes::{
     IndexCheck, Miss, OtherWriters, QueueWait, SmallTenants, keys_of_misses,
 };
-use crate::commands::live::lookup;
-use crate::commands::live::source::Inactive;
-use crate::commands::live::tenants;
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::request::CheckOptions;
-use crate::commands::session::Session;
-use crate::error::{Kind, Result};
+use crate::live::source::Inactive;
+use crate::live::tenants::scope::TenantScope;
+use crate::live::{lookup, tenants};
 use crate::model::{CollectionName, Definition, Key, Tenant};
+use crate::session::Session;
 use crate::weaviate::{Client, TenantStatus};
 
 /// The time that another program's batch may need between storing an object and indexing it.

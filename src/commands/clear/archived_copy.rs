@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use crate::archive::Archive;
 use crate::commands::backup::safety_archive::{SafetyArchive, SafetyCheck};
-use crate::commands::listing::reconcile;
-use crate::commands::live::assurance::ReadCompletenessCheck;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::obligations::blocked_writes::is_write_block;
-use crate::commands::live::obligations::definition;
-use crate::commands::live::tenants::activation::ActivatingSource;
-use crate::commands::proof::SafetyPromise;
 use crate::count::counted;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, Note, State};
+use crate::listing::reconcile;
+use crate::live::assurance::ReadCompletenessCheck;
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::obligations::blocked_writes::is_write_block;
+use crate::live::obligations::definition;
+use crate::live::tenants::activation::ActivatingSource;
 use crate::model::{Definition, Tenant};
+use crate::proof::SafetyPromise;
 use crate::weaviate::{TenantState, TenantStatus};
 
 /// The note with the latest update time that the archive of `--backup-to` covers, in Unix milliseconds.

@@ -10,16 +10,16 @@ use crate::commands::clear::unfinished_job::{
 };
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::commands::driver::Driver;
-use crate::commands::live::obligations;
-use crate::commands::live::obligations::blocked_writes::open_still_blocking_backups;
-use crate::commands::live::source::Inactive;
 use crate::commands::request::{BackupOptions, BlockedUntil};
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
-use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::State;
+use crate::live::obligations;
+use crate::live::obligations::blocked_writes::open_still_blocking_backups;
+use crate::live::source::Inactive;
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::Session;
+use crate::session::server::Server;
+use crate::session::subset::Subset;
 
 /// Backs up and verifies what the clear will delete, and returns the archive. Fails if objects have changed since the
 /// backup and the clear could not spare them. Renews the `plan` if a resumed backup has deactivated tenants.

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use crate::commands::clear::recreate::{Recreation, UndoOutcome};
-use crate::commands::live::identity::check_server_address_unchanged;
-use crate::commands::live::indexes::{has_nudges_to_undo, undo_nudges};
-use crate::commands::live::obligations;
-use crate::commands::session::Session;
-use crate::commands::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
-use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::journal::{JobFolder, State};
+use crate::live::identity::check_server_address_unchanged;
+use crate::live::indexes::{has_nudges_to_undo, undo_nudges};
+use crate::live::obligations;
 use crate::model::CollectionName;
 use crate::printed::{PrintedCommand, Verb};
+use crate::session::Session;
+use crate::session::cancel::{delete_job_and_notify, drop_obligations_and_delete_job};
+use crate::session::server::Server;
 use crate::weaviate::{Client, Role};
 
 /// Undoes what an unfinished clear has left on the server: deletes its scratch collection, and re-creates a collection

@@ -2,13 +2,13 @@
 
 use crate::commands::clear::recreate::may_have_deleted_collection;
 use crate::commands::clear::{ClearInactive, ClearOptions};
-use crate::commands::live::identity::{
+use crate::error::Result;
+use crate::journal::{JobFolder, State};
+use crate::live::identity::{
     CollectionAge, IdentityDoubt, IdentityMarks, IsSameCollection, Proof, compare_age_with_job,
     identify_collection, identify_collection_activating_tenants,
 };
-use crate::commands::session::Session;
-use crate::error::Result;
-use crate::journal::{JobFolder, State};
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// Decides whether the collection on the server is the one of the unfinished clear. If nothing else identifies it and

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::quantizers::{fetch_training_states, manual_training_hint};
 use crate::error::Result;
+use crate::live::handle::CollectionHandle;
+use crate::live::quantizers::{fetch_training_states, manual_training_hint};
 use crate::model::{Definition, Tenant};
 use crate::weaviate::{
     self, CreationRequests, TrainableQuantizers, creation_requests_with_final_settings,

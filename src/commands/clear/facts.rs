@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
+use crate::session::facts::require_stage_result;
 
 /// The stages of a clear. They run before and after the pass that deletes objects by id, which has nothing to do if the
 /// collection is re-created.

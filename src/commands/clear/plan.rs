@@ -9,23 +9,23 @@ use crate::commands::clear::method::{choose_method, usage_error};
 use crate::commands::clear::recreate::{self, UndoOutcome};
 use crate::commands::clear::selected_count::{CountedSelection, sum_object_counts};
 use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
-use crate::commands::earlier::Earlier;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, read_first_witnesses, user_vouches_at_job_address,
-};
-use crate::commands::live::lookup::{self, LiveCollection};
-use crate::commands::live::obligations::definition::{self, SavedSchema};
-use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::live::source;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::session::estimate::{self, RequestCost};
-use crate::commands::session::{Session, advise_cancelling_first};
 use crate::count::{counted, grouped};
+use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::identity::{
+    IdentityMarks, IsSameCollection, read_first_witnesses, user_vouches_at_job_address,
+};
+use crate::live::lookup::{self, LiveCollection};
+use crate::live::obligations::definition::{self, SavedSchema};
+use crate::live::permissions::{self, StepNeedingPermission};
+use crate::live::source;
+use crate::live::tenants::TENANTS_PER_WINDOW;
 use crate::model::{Filter, Tenant};
 use crate::pipe::Sink;
+use crate::session::estimate::{self, RequestCost};
+use crate::session::{Session, advise_cancelling_first};
 use crate::weaviate::{
     Client, Collection, CollectionEraser, CollectionSource, TenantState, TenantStatus,
 };

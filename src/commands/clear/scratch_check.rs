@@ -3,11 +3,11 @@
 use crate::commands::clear::recreate::{
     Recreation, create_collection_from_schema, not_deleted_error,
 };
-use crate::commands::live::obligations::definition::SavedSchema;
-use crate::commands::proof::Deletion;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::journal::Obligation;
+use crate::live::obligations::definition::SavedSchema;
 use crate::model::{CollectionName, Definition};
+use crate::proof::Deletion;
 use crate::weaviate::{
     Client, Collection, TenantState, TenantStatus, creatable, definitions_match, with_name,
 };

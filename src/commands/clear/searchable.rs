@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use crate::commands::check::repair_tenants_within_job;
 use crate::commands::clear::facts::SearchOutcome;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::tenants::temporary_activation::tenants_to_deactivate;
-use crate::commands::recorded::notes::RESUME_COUNT;
-use crate::commands::session::{Session, is_missing_permission_error};
 use crate::count::counted;
 use crate::error::Result;
 use crate::journal::JobFolder;
+use crate::live::handle::CollectionHandle;
+use crate::live::tenants::temporary_activation::tenants_to_deactivate;
 use crate::model::Tenant;
+use crate::recorded::notes::RESUME_COUNT;
+use crate::session::{Session, is_missing_permission_error};
 
 /// The tenants that the job has activated, and that may have lost some of their objects but not all. `before` has the
 /// counts after their activation in this attempt, and `after` those at the end.

@@ -1,14 +1,14 @@
 //! Counts the objects that match the selection of a clear, because the user confirms their number.
 
 use crate::commands::clear::ClearOptions;
-use crate::commands::listing::reconcile;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::{MAX_FIRST_WITNESSES, Witness};
-use crate::commands::live::lookup::LiveCollection;
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
+use crate::listing::reconcile;
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::identity::{MAX_FIRST_WITNESSES, Witness};
+use crate::live::lookup::LiveCollection;
 use crate::model::Tenant;
 use crate::pipe::Selection;
+use crate::session::Session;
 
 /// The selection of a clear, with the number of objects that match it.
 pub(super) struct CountedSelection {

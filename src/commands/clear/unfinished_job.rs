@@ -11,21 +11,21 @@ use crate::commands::clear::plan::{ClearPlan, active_selected_tenants, plan_clea
 use crate::commands::clear::recreate::{self, UndoOutcome};
 use crate::commands::clear::selected_count::sum_object_counts;
 use crate::commands::clear::{ClearInactive, ClearOptions, changed_since_plan_error};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_whether_job_resumes,
-    identify_collection, record_moved_server_address, user_vouches_at_job_address,
-};
-use crate::commands::live::obligations;
-use crate::commands::live::obligations::definition::SavedSchema;
-use crate::commands::recorded::RecordedJob;
-use crate::commands::recorded::notes::JOURNAL_LOST;
-use crate::commands::session::{ClaimedJob, Session};
 use crate::count::counted;
+use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Result};
 use crate::job::Phase;
 use crate::journal::{JobFolder, Obligation, State};
+use crate::live::identity::{
+    IdentityDoubt, IdentityMarks, IsSameCollection, Resumption, decide_whether_job_resumes,
+    identify_collection, record_moved_server_address, user_vouches_at_job_address,
+};
+use crate::live::obligations;
+use crate::live::obligations::definition::SavedSchema;
 use crate::model::{CollectionName, Tenant};
+use crate::recorded::RecordedJob;
+use crate::recorded::notes::JOURNAL_LOST;
+use crate::session::{ClaimedJob, Session};
 use crate::weaviate::{Client, TenantStatus};
 
 /// Undoes an unfinished clear. Re-creates a collection that the job has deleted, because only the job has its schema.

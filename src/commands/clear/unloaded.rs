@@ -11,13 +11,13 @@ use serde_json::Value;
 use crate::commands::clear::plan::ClearPlan;
 use crate::commands::clear::selected_count::CountedSelection;
 use crate::commands::clear::{ClearMethod, ClearOptions};
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::IdentityMarks;
-use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::live::{lookup, source};
-use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Plan;
+use crate::live::handle::CollectionHandle;
+use crate::live::identity::IdentityMarks;
+use crate::live::permissions::{self, StepNeedingPermission};
+use crate::live::{lookup, source};
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// Builds the plan to delete a collection that the server has not loaded. `error` is the one with which the usual

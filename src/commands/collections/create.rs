@@ -9,17 +9,17 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::archive::{Archive, ForeignFileOptions};
-use crate::commands::live::lookup;
-use crate::commands::live::obligations::definition;
-use crate::commands::receiver::{
+use crate::error::{Error, IoContext, Kind, Remedy, Result};
+use crate::event::Plan;
+use crate::live::lookup;
+use crate::live::obligations::definition;
+use crate::model::{CollectionName, DataType, Definition};
+use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::receiver::{
     check_handwritten_schema, find_missing_modules, find_replication_node_shortage,
     find_unacceptable_reference_property,
 };
-use crate::commands::session::Session;
-use crate::error::{Error, IoContext, Kind, Remedy, Result};
-use crate::event::Plan;
-use crate::model::{CollectionName, DataType, Definition};
-use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::Session;
 use crate::storage::hurried;
 use crate::weaviate::{
     Client, Collection, Connection, Role, SettingDifference, creation_requests_with_final_settings,

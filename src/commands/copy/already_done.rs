@@ -3,26 +3,24 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::recorded_skipped_vectors;
 use crate::commands::copy::report::KEPT_FOREIGN_OBJECTS;
-use crate::commands::live::identity::{
-    check_server_address_unchanged, state_with_source_as_target,
-};
-use crate::commands::receiver::{
-    TimeToLiveRule, are_finished_targets_unchanged, note_uncompared_tenants,
-    report_job_already_done,
-};
-use crate::commands::recorded::notes::job_start_millis;
 use crate::commands::request::CopyOptions;
-use crate::commands::session::{Outcome, Session, outcome_of_finished_job};
+use crate::compare::verify::stage;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::job::Verdict;
 use crate::journal::State;
+use crate::live::identity::{check_server_address_unchanged, state_with_source_as_target};
 use crate::model::Tenant;
+use crate::receiver::{
+    TimeToLiveRule, are_finished_targets_unchanged, note_uncompared_tenants,
+    report_job_already_done,
+};
+use crate::recorded::notes::job_start_millis;
+use crate::session::{Outcome, Session, outcome_of_finished_job};
 use crate::weaviate::Collection;
 
 /// Returns the outcome of the finished job if source and target still agree, and fails if they differ. Returns `None`

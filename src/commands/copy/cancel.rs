@@ -1,14 +1,12 @@
 //! Cancels an unfinished copy.
 
-use crate::commands::live::identity::{
-    check_server_address_unchanged, state_with_source_as_target,
-};
-use crate::commands::live::obligations;
-use crate::commands::receiver;
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
 use crate::error::Result;
 use crate::journal::JobFolder;
+use crate::live::identity::{check_server_address_unchanged, state_with_source_as_target};
+use crate::live::obligations;
+use crate::receiver;
+use crate::session::Session;
+use crate::session::server::Server;
 use crate::weaviate::Role;
 
 /// Cancels an unfinished copy: deactivates tenants of the source and restores settings of the target. The target is kept,

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::CollectionCopy;
-use crate::commands::live::progress::ListedObjects;
-use crate::commands::live::tenants::inactive::group_tenants_into_windows;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
+use crate::live::progress::ListedObjects;
+use crate::live::tenants::inactive::group_tenants_into_windows;
 use crate::model::{Key, Tenant};
 
 /// A function that builds the comparison of source and target for the given tenants of the source.

@@ -11,20 +11,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::own_objects::OwnObjects;
-use crate::commands::listing::key_merge::{KeyMerge, Pair};
-use crate::commands::listing::keys::Keys;
-use crate::commands::listing::versions::{Version, VersionReader, Versions, key_before_tenant};
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::source::InspectedSource;
-use crate::commands::receiver::{ContentHasher, Contents, HashedContent};
-use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::{ObjectConversion, ProtectedParts, Shape};
 use crate::job::{Bounds, ConflictPolicy};
 use crate::journal::KeyWalk;
+use crate::listing::key_merge::{KeyMerge, Pair};
+use crate::listing::keys::Keys;
+use crate::listing::versions::{Version, VersionReader, Versions, key_before_tenant};
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::source::InspectedSource;
 use crate::model::{Definition, Key, Renames, Tenant, Times};
 use crate::pipe::{Page, Selection, TenantMove};
+use crate::receiver::{ContentHasher, Contents, HashedContent};
 use crate::retry::Policy;
+use crate::session::Session;
 use crate::weaviate::{Client, CollectionSource, MAX_CLOCK_SKEW_MS, with_names};
 
 /// The most differing objects that are read, compared or copied in one group.

@@ -5,10 +5,6 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::commands::compare::diff::{
-    self, CopiedPart, UndoneWrites, has_seen_source_change, verify_copy,
-};
-use crate::commands::compare::verify::stage;
 use crate::commands::copy::changes::{Changes, Comparison};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
@@ -16,22 +12,24 @@ use crate::commands::copy::inactive_tenants::MAX_TENANT_ROUNDS;
 use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
 use crate::commands::copy::never_copied::NeverCopied;
 use crate::commands::copy::tenants::SourceTenants;
-use crate::commands::listing::reconcile;
-use crate::commands::listing::versions::Version;
-use crate::commands::live::assurance::StaleReplicaCheck;
-use crate::commands::live::handle::Fields;
-use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::inactive::group_tenants_into_windows;
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::{MergeOutcomeCounts, Supplier, TargetFacts, conflict_error};
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::session::OperationFuture;
+use crate::compare::diff::{self, CopiedPart, UndoneWrites, has_seen_source_change, verify_copy};
+use crate::compare::verify::stage;
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
+use crate::listing::reconcile;
+use crate::listing::versions::Version;
+use crate::live::assurance::StaleReplicaCheck;
+use crate::live::handle::Fields;
+use crate::live::tenants::activation::TenantsToActivate;
+use crate::live::tenants::inactive::group_tenants_into_windows;
+use crate::live::tenants::scope::TenantScope;
 use crate::model::{Key, Tenant, Times};
 use crate::pipe::Selection;
+use crate::receiver::{MergeOutcomeCounts, Supplier, TargetFacts, conflict_error};
+use crate::recorded::notes::CATCH_UP;
+use crate::session::OperationFuture;
 use crate::sync::erased;
 use crate::weaviate::MAX_CLOCK_SKEW_MS;
 

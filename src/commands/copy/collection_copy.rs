@@ -13,28 +13,28 @@ use crate::commands::copy::job_settings::{
 use crate::commands::copy::own_objects::OwnObjects;
 use crate::commands::copy::source::{OnRead, PassSource, SourceDeletionDetector, VersionRecorder};
 use crate::commands::copy::tenant_watch::TenantWatch;
-use crate::commands::listing::reconcile;
-use crate::commands::listing::versions::Versions;
-use crate::commands::live::handle::Fields;
-use crate::commands::live::identity::{IdentityGuard, replicas};
-use crate::commands::live::source::{Inactive, InspectedSource};
-use crate::commands::live::tenants::activation::{
-    ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
-};
-use crate::commands::live::{lookup, obligations};
-use crate::commands::receiver::{
-    COPY_SWITCH_ALIAS, ContentHasher, FirstPassSink, MissingProperties, PreparedCollection,
-    SinkFactory, Target, TargetFacts, TimeToLiveRule, empty_blob_hashes_warning,
-    inherit_vectorizer_settings,
-};
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::format::ObjectConversion;
 use crate::job::{self, Job, Lane, Summary};
+use crate::listing::reconcile;
+use crate::listing::versions::Versions;
+use crate::live::handle::Fields;
+use crate::live::identity::{IdentityGuard, replicas};
+use crate::live::source::{Inactive, InspectedSource};
+use crate::live::tenants::activation::{
+    ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
+};
+use crate::live::{lookup, obligations};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
+use crate::receiver::{
+    COPY_SWITCH_ALIAS, ContentHasher, FirstPassSink, MissingProperties, PreparedCollection,
+    SinkFactory, Target, TargetFacts, TimeToLiveRule, empty_blob_hashes_warning,
+    inherit_vectorizer_settings,
+};
+use crate::recorded::notes::CATCH_UP;
+use crate::session::Session;
 use crate::sync::Mutex;
 use crate::weaviate::{
     Client, MAX_CLOCK_SKEW_MS, Requirements, TenantState, TenantStatus, dropped_vectors,

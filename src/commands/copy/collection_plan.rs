@@ -7,22 +7,22 @@ use std::time::Duration;
 use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::record;
-use crate::commands::earlier::Earlier;
-use crate::commands::live::handle::Fields;
-use crate::commands::live::identity;
-use crate::commands::live::lookup::{self, LiveCollection};
-use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::live::source::InspectedSource;
-use crate::commands::receiver::{
+use crate::earlier::Earlier;
+use crate::error::{Error, Kind, Result};
+use crate::job;
+use crate::live::handle::Fields;
+use crate::live::identity;
+use crate::live::lookup::{self, LiveCollection};
+use crate::live::permissions::{self, StepNeedingPermission};
+use crate::live::source::InspectedSource;
+use crate::model::{Definition, Renames, Tenant};
+use crate::pipe::Selection;
+use crate::receiver::{
     AbsentColumns, TargetPlan, WantedSchema, adapt_schema_to_version, alias_in_use_error,
     incompatible_error, refuse_unconfirmed_vectorization,
 };
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
-use crate::error::{Error, Kind, Result};
-use crate::job;
-use crate::model::{Definition, Renames, Tenant};
-use crate::pipe::Selection;
+use crate::session::Session;
+use crate::session::server::Server;
 use crate::weaviate::{
     Client, Collection, Role, with_multi_tenancy_enabled, with_names, without_references,
 };

@@ -7,19 +7,19 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{
-    Caution, implicitly_dropped_properties, incompatible_error, possible_source_vector_names,
-    vector_names,
-};
 use crate::commands::request::CopyOptions;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
 use crate::format::ObjectConversion;
 use crate::job::Bounds;
+use crate::live::handle::Fields;
 use crate::model::{Definition, Key, ObjectId, Times};
 use crate::pipe::{Budget, HINT_FOR_TYPES, Vector, Visit};
+use crate::receiver::{
+    Caution, implicitly_dropped_properties, incompatible_error, possible_source_vector_names,
+    vector_names,
+};
+use crate::session::Session;
 
 const PAGE: Budget = Budget::of(200, 4 << 20);
 

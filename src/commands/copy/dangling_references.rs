@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use crate::commands::copy::changes::{Comparison, End};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::live::tenants::presence::TenantObstacle;
-use crate::commands::live::tenants::temporary_activation::{
+use crate::error::Result;
+use crate::live::tenants::presence::TenantObstacle;
+use crate::live::tenants::temporary_activation::{
     record_and_activate_tenants, undo_tenant_activations,
 };
-use crate::commands::receiver::{ContentHasher, DanglingReferenceFinder, Supplier};
-use crate::error::Result;
 use crate::model::{Key, Renames};
+use crate::receiver::{ContentHasher, DanglingReferenceFinder, Supplier};
 
 impl CollectionCopy<'_> {
     /// Returns the keys of this collection's rejected objects that lack only dangling references. `group` has all

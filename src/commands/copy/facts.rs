@@ -6,14 +6,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::commands::copy::changes::Changes;
-use crate::commands::receiver::{
-    CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts,
-};
-use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Reject;
+use crate::receiver::{CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts};
+use crate::session::facts::require_stage_result;
 use crate::weaviate::TenantState;
 
 /// The results of a copy's finished stages, which the journal keeps.

@@ -2,13 +2,13 @@
 //! tells the job's own objects from those that applications have written since.
 
 use crate::commands::copy::changes::{Comparison, End};
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::ContentHasher;
 use crate::error::Result;
 use crate::job::{Bounds, Member};
 use crate::journal::{Flag, JobFolder};
+use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
 use crate::pipe::{Budget, Page};
+use crate::receiver::ContentHasher;
 
 /// The flag of a sync that has recorded from its start which objects it sends.
 pub(super) const RECORDS_SENT: Flag = Flag::named("records what it sends");

@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use crate::commands::copy::changes::ChangesByTenant;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::live::tenants::temporary_activation::undo_activations_listing_untouched;
-use crate::commands::receiver::earlier_checks_note;
-use crate::commands::session::OperationFuture;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Cursor, Job, Lane, Pass};
+use crate::live::tenants::TENANTS_PER_WINDOW;
+use crate::live::tenants::scope::TenantScope;
+use crate::live::tenants::temporary_activation::undo_activations_listing_untouched;
 use crate::model::{Key, Tenant};
+use crate::receiver::earlier_checks_note;
+use crate::session::OperationFuture;
 
 /// The most rounds in a row in which a job compares the tenants that others have activated or deactivated.
 pub(super) const MAX_TENANT_ROUNDS: usize = 5;

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::commands::compare::verify::stage;
 use crate::commands::copy::{BlockWrites, CopyOptions};
-use crate::commands::receiver::{COPY_SWITCH_ALIAS, Reshape};
-use crate::commands::recorded::RecordedJob;
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::recorded::setting_names::{REFERENCES, SCHEMA, SYNC};
+use crate::compare::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{Flag, Note, State};
 use crate::model::Definition;
+use crate::receiver::{COPY_SWITCH_ALIAS, Reshape};
+use crate::recorded::RecordedJob;
+use crate::recorded::notes::CATCH_UP;
+use crate::recorded::setting_names::{REFERENCES, SCHEMA, SYNC};
 
 /// The name of the identity's setting that holds the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";

@@ -39,27 +39,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::access::{Transfer, WithAccess};
 use super::driver::{Driver, NewJob, Operation};
-use super::earlier::{Earlier, Fate};
-use super::live::identity::{
-    check_server_address_unchanged, record_source_address, state_with_source_as_target,
-};
-use super::live::indexes::undo_nudges;
-use super::live::source::ReadScope;
-use super::receiver::{
-    self, COPY_SWITCH_ALIAS, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules,
-};
-use super::recorded::notes::SERVER_START_TIME;
 use super::request::{BlockWrites, CopyOptions, Work};
-use super::session::question::{Question, Risk};
-use super::session::server::Server;
-use super::session::{ClaimedJob, Outcome, Session, Unfinished};
-use crate::commands::recorded::{ExactKind, RecordedJob};
 use crate::count::join_names_for_display;
+use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Result};
 use crate::format::ProtectedParts;
 use crate::job::{ConflictPolicy, Identity};
 use crate::journal::{JobFolder, Obligation, Reached, State};
+use crate::live::identity::{
+    check_server_address_unchanged, record_source_address, state_with_source_as_target,
+};
+use crate::live::indexes::undo_nudges;
+use crate::live::source::ReadScope;
 use crate::model::{CollectionName, Definition, matches_glob};
+use crate::receiver::{
+    self, COPY_SWITCH_ALIAS, CreatedCollection, RestoreOrCopyWording, TargetPlan, TargetRules,
+};
+use crate::recorded::notes::SERVER_START_TIME;
+use crate::recorded::{ExactKind, RecordedJob};
+use crate::session::question::{Question, Risk};
+use crate::session::server::Server;
+use crate::session::{ClaimedJob, Outcome, Session, Unfinished};
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::apply_recorded_options;

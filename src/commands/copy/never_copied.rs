@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CutOver, MemberFacts};
-use crate::commands::listing::versions::{Version, Versions};
 use crate::count::some_of;
 use crate::error::Result;
+use crate::listing::versions::{Version, Versions};
 use crate::model::{Key, Tenant, Times};
 use crate::sync::Mutex;
 

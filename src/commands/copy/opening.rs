@@ -7,13 +7,13 @@ use super::collection_plan::CollectionPlan;
 use super::tenant_watch::TenantWatch;
 use super::verb::Copy;
 use super::{job_settings, target_plans};
-use crate::commands::live::identity::{IdentityGuard, WitnessRenewalRule};
-use crate::commands::receiver::{Receiver, Target, TimeToLiveRule};
-use crate::commands::recorded::notes::job_start_millis;
-use crate::commands::recorded::{ExactKind, RecordedJob};
-use crate::commands::session::{ClaimedJob, Session};
 use crate::error::Result;
 use crate::journal::State;
+use crate::live::identity::{IdentityGuard, WitnessRenewalRule};
+use crate::receiver::{Receiver, Target, TimeToLiveRule};
+use crate::recorded::notes::job_start_millis;
+use crate::recorded::{ExactKind, RecordedJob};
+use crate::session::{ClaimedJob, Session};
 use crate::sync::Mutex;
 
 pub(super) fn build_copy_verb<'a>(

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use crate::commands::listing::versions::{Version, Versions};
 use crate::error::Result;
+use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
 
 /// The objects that a merging copy has written. The file is opened at its first use, when the passes have ended.

@@ -6,13 +6,13 @@ use crate::commands::copy::changes::Change;
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::listing::keys::Keys;
-use crate::commands::live::assurance::AssuranceRecord;
-use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Job;
 use crate::journal::{KeyWalk, StageProgress};
+use crate::listing::keys::Keys;
+use crate::live::assurance::AssuranceRecord;
+use crate::live::handle::Fields;
 use crate::model::{Key, Tenant};
 
 /// The name of the note that is set once a comparison has begun to copy what only the source has.

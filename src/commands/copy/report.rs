@@ -10,20 +10,18 @@ use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::{DAMAGE, left_blocked};
 use crate::commands::copy::tenants::UNCOMPARED;
-use crate::commands::live::identity::replicas;
-use crate::commands::live::obligations::drain;
-use crate::commands::receiver::{
-    MergeOutcomeCounts, REWRITE_BY_IDS, TargetFacts, dangling_references_note,
-};
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::session::rejects::{self, RejectGroup};
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
 use crate::journal::{Note, Obligation};
+use crate::live::identity::replicas;
+use crate::live::obligations::drain;
 use crate::model::Tenant;
 use crate::pipe::Reject;
 use crate::printed;
+use crate::receiver::{MergeOutcomeCounts, REWRITE_BY_IDS, TargetFacts, dangling_references_note};
+use crate::recorded::notes::CATCH_UP;
+use crate::session::rejects::{self, RejectGroup};
 
 /// The note for each new collection with the number of objects that differ from the source because the copy has kept
 /// what applications had written.

@@ -12,16 +12,16 @@ use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::first_sync_writes::SentObjects;
 use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::batch::Copier;
-use crate::commands::listing::pages::Pages;
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::session::OperationFuture;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Bounds, Job};
+use crate::listing::pages::Pages;
+use crate::listing::versions::{Version, Versions};
+use crate::live::handle::Fields;
 use crate::model::Key;
 use crate::pipe::{Budget, Page, Reject, Selection};
+use crate::receiver::{IndexStageJob, Supplier, TargetFacts};
+use crate::recorded::notes::CATCH_UP;
+use crate::session::OperationFuture;
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 /// The number of objects that are read by their ids at once.

@@ -6,14 +6,12 @@ use std::sync::Arc;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::source::{OnRead, PassSource};
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::Fields;
-use crate::commands::receiver::{
-    FirstPassOutcome, FirstPassSink, SecondPassMember, Supplier, TargetFacts,
-};
 use crate::error::Result;
 use crate::job::Job;
 use crate::journal::JobFolder;
+use crate::listing::versions::{Version, Versions};
+use crate::live::handle::Fields;
+use crate::receiver::{FirstPassOutcome, FirstPassSink, SecondPassMember, Supplier, TargetFacts};
 
 impl<'a> CollectionCopy<'a> {
     /// Returns the path of the file that lists the existing objects which the objects pass has not written. It holds

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use crate::commands::copy::first_sync_writes::SentObjects;
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::tenants::activation::ActivatingSource;
-use crate::commands::live::tenants::inactive::InactiveTenants;
-use crate::commands::receiver::TargetObjectReader;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
+use crate::listing::versions::{Version, Versions};
+use crate::live::handle::CollectionHandle;
+use crate::live::tenants::activation::ActivatingSource;
+use crate::live::tenants::inactive::InactiveTenants;
 use crate::model::{Key, Times};
 use crate::pipe::{Budget, Masked, Nothing, Page, PropertiesOf, Source};
+use crate::receiver::TargetObjectReader;
 use crate::weaviate::Collection;
 
 /// Detects that a source which a pattern has selected was deleted, which applications may do without stopping the job.

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::live::tenants::borrowed::IS_LEFT_TO_APPLICATIONS;
-use crate::commands::live::tenants::change::pair_tenants_with_status;
-use crate::commands::live::tenants::presence::TenantStateTracker;
-use crate::commands::live::tenants::temporary_activation::tenants_active_only_for_job;
-use crate::commands::receiver::{Supplier, TargetFacts};
 use crate::error::Result;
+use crate::live::tenants::borrowed::IS_LEFT_TO_APPLICATIONS;
+use crate::live::tenants::change::pair_tenants_with_status;
+use crate::live::tenants::presence::TenantStateTracker;
+use crate::live::tenants::temporary_activation::tenants_active_only_for_job;
 use crate::model::Tenant;
+use crate::receiver::{Supplier, TargetFacts};
 use crate::weaviate::{TenantState, TenantStatus};
 
 impl CollectionCopy<'_> {

@@ -101,7 +101,7 @@ impl TenantWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::live::tenants::change::pair_tenants_with_status;
+    use crate::live::tenants::change::pair_tenants_with_status;
 
     #[test]
     fn a_tenant_rests_until_a_later_listing_shows_it_active_or_lacks_it() {

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use crate::commands::copy::changes::Changes;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
-use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::source::Inactive;
-use crate::commands::live::tenants::presence;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::journal::Note;
+use crate::live::obligations::definition::active_tenants_among;
+use crate::live::source::Inactive;
+use crate::live::tenants::presence;
 use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::archive::QuantizerTrainingStates;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
-use crate::commands::live::indexes::{FillProgress, SourceTraining};
-use crate::commands::live::quantizers;
-use crate::commands::receiver::QuantizerLikenessToSource;
 use crate::error::Result;
 use crate::job::Job;
+use crate::live::indexes::{FillProgress, SourceTraining};
+use crate::live::quantizers;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
+use crate::receiver::QuantizerLikenessToSource;
 
 impl CollectionCopy<'_> {
     /// Records in the job whether the vector compression of each active tenant of the source is trained.

@@ -3,19 +3,19 @@
 use crate::commands::copy::collection_plan::{CollectionPlan, Ends, RecordedEnds};
 use crate::commands::copy::migration::{left_blocked, target_in_use};
 use crate::commands::copy::{CopyOperation, CopyOptions};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::{
+use crate::earlier::{Earlier, Fate};
+use crate::error::{Error, Kind, Restart, Result};
+use crate::job::{Identity, Member};
+use crate::live::identity::{
     IdentityMarks, IsSameCollection, Resumption, cannot_continue_error, decide_whether_job_resumes,
     holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
     moved_flag_vouches, record_moved_source_address, state_with_source_as_target,
 };
-use crate::commands::live::obligations::{self, blocked_writes};
-use crate::commands::live::source::Inactive;
-use crate::commands::receiver::CreatedCollection;
-use crate::commands::session::Session;
-use crate::error::{Error, Kind, Restart, Result};
-use crate::job::{Identity, Member};
+use crate::live::obligations::{self, blocked_writes};
+use crate::live::source::Inactive;
 use crate::model::{CollectionName, Definition};
+use crate::receiver::CreatedCollection;
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// Returns what the unfinished job has recorded about the source and the target of each request.

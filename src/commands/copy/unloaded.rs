@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::{CopyOptions, copy_and_tell_if_retryable};
 use crate::commands::driver::Driver;
-use crate::commands::live::lookup;
 use crate::commands::request::{LeftOut, Work};
-use crate::commands::session::Outcome;
-use crate::commands::session::server::Server;
 use crate::error::{Error, Result};
+use crate::live::lookup;
 use crate::model::{CollectionName, ReferenceGraph, Tenant};
+use crate::session::Outcome;
+use crate::session::server::Server;
 use crate::weaviate::{Client, Role, TenantStatus};
 
 /// Copies the requested collections, without those that a server has not loaded. Returns the outcome of the job, and

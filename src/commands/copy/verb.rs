@@ -6,27 +6,27 @@ use std::sync::OnceLock;
 use futures_util::future::select_all;
 use serde_json::json;
 
-use crate::commands::compare::verify::stage;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts};
 use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
 use crate::commands::copy::migration::{self, Participant};
 use crate::commands::copy::report::CollectionOutcome;
 use crate::commands::copy::sync;
-use crate::commands::live::tenants::change::pair_tenants_with_status;
-use crate::commands::receiver::{
-    FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
-    create_or_check_targets,
-};
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::session::rejects::{self, RejectGroup};
-use crate::commands::session::{OperationFuture, add_to_report};
+use crate::compare::verify::stage;
 use crate::engine::{Ends, SourceMemoryNeeds, Stage as _, Verb};
 use crate::error::Result;
 use crate::job::{self, Job, Pass, Summary, Tally, Verdict};
+use crate::live::tenants::change::pair_tenants_with_status;
 use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::printed::{self, Flag, PrintedCommand};
+use crate::receiver::{
+    FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
+    create_or_check_targets,
+};
+use crate::recorded::notes::CATCH_UP;
+use crate::session::rejects::{self, RejectGroup};
+use crate::session::{OperationFuture, add_to_report};
 use crate::sync::erased;
 use crate::weaviate::{TenantState, TenantStatus};
 

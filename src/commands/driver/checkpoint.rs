@@ -8,17 +8,17 @@ use std::sync::Arc;
 
 use super::Driver;
 use super::checkpoint_keys::hide_job_of_encrypted_archives;
-use crate::commands::compare::verify::stage;
-use crate::commands::live::lookup;
-use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::request::Work;
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
-use crate::commands::session::shares::{PLANNED, SHARES};
+use crate::compare::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::journal::checkpoint::{LogOwnership, is_single_log_error};
 use crate::journal::{Checkpoint, Holder};
+use crate::live::lookup;
 use crate::printed;
+use crate::recorded::{RecordedJob, unfinished};
+use crate::session::Session;
+use crate::session::server::Server;
+use crate::session::shares::{PLANNED, SHARES};
 
 /// Gives the checkpoint the protection that the request asks for its archives. The checkpoint becomes append-only if it
 /// lies at an append-only destination, and shows nothing that encrypted archives hide.

@@ -13,13 +13,13 @@ use super::Driver;
 use super::log_names::whole_job_log_name;
 use crate::archive::encryption::wrapped_key::WrappedKey;
 use crate::archive::encryption::{PrivateKey, Recipients, encrypt_for, keyring};
-use crate::commands::live::lookup;
-use crate::commands::recorded::{JobList, unfinished};
 use crate::commands::request::{BackupOptions, EncryptTo, RestoreOptions, Work};
-use crate::commands::session::Unfinished;
 use crate::error::{Error, Kind, Result};
 use crate::journal::Checkpoint;
 use crate::journal::checkpoint::{Cipher, KeyName, Keys};
+use crate::live::lookup;
+use crate::recorded::{JobList, unfinished};
+use crate::session::Unfinished;
 
 /// Encrypts and decrypts the files of a checkpoint with age.
 struct AgeCipher;

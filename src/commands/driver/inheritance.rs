@@ -4,12 +4,12 @@
 //! unknown outcome are still on the server. This module names every record that is declared as `OnRestart::Inherited`;
 //! a test in `tests/project` checks that.
 
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::indexes::DOUBTS;
-use crate::commands::live::tenants::record::INACTIVE_TENANTS;
-use crate::commands::recorded::ExactKind;
+use crate::earlier::{Earlier, Fate};
 use crate::error::Result;
 use crate::journal::{InheritedFile, StageProgress};
+use crate::live::indexes::DOUBTS;
+use crate::live::tenants::record::INACTIVE_TENANTS;
+use crate::recorded::ExactKind;
 
 /// Reads the files that a new job inherits from the unfinished job that it replaces.
 pub(super) fn read_inherited_files(earlier: &Earlier) -> Result<Vec<InheritedFile>> {

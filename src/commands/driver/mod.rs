@@ -20,22 +20,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::commands::access::Transfer;
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::recorded::notes::{JOURNAL_LOST, RESUME_COUNT, RUN, SKIPS_INDEX_WAIT};
-use crate::commands::recorded::{ExactKind, continued, past};
 use crate::commands::request::{Request, Work};
-use crate::commands::session::cancel::drop_obligations_and_delete_job;
-use crate::commands::session::question::{Confirm, Question};
-use crate::commands::session::{
-    ClaimedJob, Outcome, Session, Unfinished, describe_source_and_target,
-};
+use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::event::Notice;
+use crate::inventory::new_archives::NewArchives;
 use crate::job::{Identity, JobId};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{JobFolder, State};
 use crate::printed;
+use crate::recorded::notes::{JOURNAL_LOST, RESUME_COUNT, RUN, SKIPS_INDEX_WAIT};
+use crate::recorded::{ExactKind, continued, past};
+use crate::session::cancel::drop_obligations_and_delete_job;
+use crate::session::question::{Confirm, Question};
+use crate::session::{ClaimedJob, Outcome, Session, Unfinished, describe_source_and_target};
 pub(super) use new_job::NewJob;
 pub(super) use operation::Operation;
 

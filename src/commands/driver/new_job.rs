@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::Driver;
-use crate::commands::recorded::notes::{LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB, RUN_ID};
 use crate::commands::request::Work;
-use crate::commands::session::ClaimedJob;
-use crate::commands::session::shares::SHARES;
 use crate::error::Result;
 use crate::job::{Identity, Spec};
 use crate::journal::{InheritedFile, JobFolder, Obligation, State};
+use crate::recorded::notes::{LOCAL_START_TIME, REPLACED_JOB, REPLACES_A_JOB, RUN_ID};
+use crate::session::ClaimedJob;
+use crate::session::shares::SHARES;
 
 impl Driver<'_> {
     /// Describes a job that is about to be created with the options `work`, and that inherits nothing from an earlier

@@ -1,13 +1,13 @@
 //! What each kind of job tells the driver: its plan, its questions, and what an unfinished job has done.
 
 use super::NewJob;
-use crate::commands::earlier::{Earlier, Fate};
 use crate::commands::request::Work;
-use crate::commands::session::question::{Question, Risk};
-use crate::commands::session::{ClaimedJob, Outcome};
+use crate::earlier::{Earlier, Fate};
 use crate::error::Result;
 use crate::job::Identity;
 use crate::journal::{JobFolder, Obligation, Reached, State};
+use crate::session::question::{Question, Risk};
+use crate::session::{ClaimedJob, Outcome};
 
 /// The steps of the life cycle that differ between backup, restore, copy and clear. The driver calls the methods in
 /// about the order in which they are declared.

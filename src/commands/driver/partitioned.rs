@@ -15,20 +15,18 @@ use serde_json::json;
 use crate::archive::Workspace;
 use crate::commands::driver::checkpoint::take_over_log;
 use crate::commands::driver::log_names::{PARTITIONED_FOLDER, whole_job_log_name};
-use crate::commands::live::identity::IdentityMarks;
-use crate::commands::live::{indexes, obligations};
-use crate::commands::recorded::notes::{RESUME_COUNT, RUN_ID};
-use crate::commands::recorded::{ExactKind, named};
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
-use crate::commands::session::shares::{
-    JOINED, PLANNED, PartOfPartitionedJob, SHARE, SHARE_DONE, SHARES,
-};
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, Lane, Tally};
 use crate::journal::checkpoint::{JobSnapshot, ShareRecord};
 use crate::journal::{Checkpoint, JobFolder, State, StateDir};
+use crate::live::identity::IdentityMarks;
+use crate::live::{indexes, obligations};
 use crate::model::CollectionName;
+use crate::recorded::notes::{RESUME_COUNT, RUN_ID};
+use crate::recorded::{ExactKind, named};
+use crate::session::Session;
+use crate::session::server::Server;
+use crate::session::shares::{JOINED, PLANNED, PartOfPartitionedJob, SHARE, SHARE_DONE, SHARES};
 use crate::weaviate::Role;
 
 /// The names of the logs of all partitioned jobs at the checkpoint, without the logs of their shares.

@@ -1,12 +1,12 @@
 //! Replaces an unfinished job by a new one, so that what the old job owes is recorded in one of them at all times.
 
 use super::{Driver, NewJob, Operation, inheritance, unwrap_job_folder_arc};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::recorded::ExactKind;
-use crate::commands::session::ClaimedJob;
-use crate::commands::session::shares::PLANNED;
+use crate::earlier::{Earlier, Fate};
 use crate::error::Result;
 use crate::journal::Obligation;
+use crate::recorded::ExactKind;
+use crate::session::ClaimedJob;
+use crate::session::shares::PLANNED;
 
 impl Driver<'_> {
     /// Creates a new job. An earlier, unfinished job is undone and deleted. The new job inherits its doubts, its record

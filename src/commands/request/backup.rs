@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::Format;
 use crate::catalog::Policy;
-use crate::commands::live::source::Inactive;
-use crate::commands::session::pipes::Delivery;
-use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
+use crate::live::source::Inactive;
 use crate::model::CollectionName;
+use crate::session::pipes::Delivery;
+use crate::session::subset::Subset;
 
 /// The options for the backup of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]

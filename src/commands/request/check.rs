@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::source::Inactive;
+use crate::live::source::Inactive;
 use crate::model::CollectionName;
 
 /// The options for the check of one collection's indexes.

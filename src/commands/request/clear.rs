@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
+use crate::session::subset::Subset;
 
 /// The options for the clear of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]

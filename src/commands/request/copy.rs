@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::live::source::Inactive;
-use crate::commands::receiver::Reshape;
-use crate::commands::session::subset::Subset;
 use crate::job::ConflictPolicy;
+use crate::live::source::Inactive;
 use crate::model::CollectionName;
 use crate::pipe::TenantMove;
+use crate::receiver::Reshape;
+use crate::session::subset::Subset;
 
 /// The options for the copy of one collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]

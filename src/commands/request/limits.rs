@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::session::{DEFAULT_RESUME_WITHIN, Session};
 use crate::job::Tuning;
 use crate::retry::Policy;
+use crate::session::{DEFAULT_RESUME_WITHIN, Session};
 use crate::weaviate::Replicas;
 
 /// The settings for the speed, the resources and the retries of a job. A resume uses the recorded limits.

@@ -22,11 +22,11 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::commands::live::lookup;
-use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
+use crate::live::lookup;
 use crate::model::{CollectionName, IdSet, Selector};
+use crate::session::subset::Subset;
 pub(crate) use access::AccessOptions;
 pub use backup::{BackupOptions, BlockedUntil, Differential, Labels};
 pub(crate) use backup::{EncryptTo, KeptPeriods};

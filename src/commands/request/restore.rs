@@ -7,13 +7,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, ColumnMappingOptions, ForeignFileOptions, Reading};
-use crate::commands::inventory::Shrinkage;
-use crate::commands::inventory::points::TenantSources;
-use crate::commands::receiver::Reshape;
 use crate::commands::request::backup::EncryptTo;
-use crate::commands::session::subset::Subset;
+use crate::inventory::Shrinkage;
+use crate::inventory::points::TenantSources;
 use crate::job::{ConflictPolicy, JobId};
 use crate::model::{CollectionName, Key};
+use crate::receiver::Reshape;
+use crate::session::subset::Subset;
 
 /// The options for the restore of one archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -3,28 +3,28 @@
 
 use std::path::Path;
 
-use crate::commands::compare::diff::{self, Comparison, RestoredPart};
-use crate::commands::compare::verify::stage;
-use crate::commands::inventory::points::TenantSources;
-use crate::commands::inventory::{format_to_minute, read_marks};
-use crate::commands::listing::reconcile;
-use crate::commands::live::identity::is_at_job_address;
-use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::receiver::{
-    are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
-};
-use crate::commands::recorded::{RecordedJob, past};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
-use crate::commands::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
+use crate::compare::diff::{self, Comparison, RestoredPart};
+use crate::compare::verify::stage;
 use crate::count::{counted, join_names_for_display};
 use crate::error::Result;
+use crate::inventory::points::TenantSources;
+use crate::inventory::{format_to_minute, read_marks};
 use crate::job::{ConflictPolicy, Identity, Verdict};
 use crate::journal::State;
+use crate::listing::reconcile;
+use crate::live::identity::is_at_job_address;
+use crate::live::obligations::definition::active_tenants_among;
 use crate::model::{Tenant, matches_glob};
 use crate::pipe::Selection;
+use crate::receiver::{
+    are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
+};
+use crate::recorded::{RecordedJob, past};
+use crate::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
 use crate::weaviate::{Collection, TenantStatus};
 
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has

@@ -5,14 +5,14 @@ use std::path::PathBuf;
 
 use super::ArchivePlan;
 use super::foreign_file_gaps::partitions_in;
-use crate::commands::earlier::Earlier;
-use crate::commands::live::lookup;
-use crate::commands::receiver::incompatible_error;
-use crate::commands::session::Session;
+use crate::earlier::Earlier;
 use crate::error::Result;
 use crate::format::PropertyChange;
+use crate::live::lookup;
 use crate::model::stored_name;
 use crate::printed;
+use crate::receiver::incompatible_error;
+use crate::session::Session;
 
 /// The value in the name of a partition's folder that stands for no value.
 const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";

@@ -1,8 +1,8 @@
 //! Reads an archive page by page outside the passes of a job, for checks and repairs that record no progress.
 
 use crate::archive::ArchiveSource;
-use crate::commands::listing::pages::Pages;
 use crate::job::Bounds;
+use crate::listing::pages::Pages;
 use crate::pipe::{Budget, Source};
 use crate::retry::Policy;
 

@@ -13,19 +13,19 @@ use super::precheck::{Precheck, selection};
 use super::replacement_checks::would_accept_replace;
 use super::{ArchivePlan, RestoreOperation, foreign_file_gaps, questions};
 use crate::archive::Selection;
-use crate::commands::compare::diff::RestoredPart;
-use crate::commands::earlier::Earlier;
-use crate::commands::inventory::record::has_recorded_difference;
-use crate::commands::live::lookup;
-use crate::commands::receiver::{
+use crate::commands::request::RestoreOptions;
+use crate::compare::diff::RestoredPart;
+use crate::earlier::Earlier;
+use crate::error::Result;
+use crate::inventory::record::has_recorded_difference;
+use crate::journal::StageProgress;
+use crate::live::lookup;
+use crate::model::{Tenant, matches_glob};
+use crate::receiver::{
     AbsentColumns, MissingProperties, TargetPlan, adapt_schema_to_version,
     refuse_unconfirmed_vectorization,
 };
-use crate::commands::request::RestoreOptions;
-use crate::commands::session::Session;
-use crate::error::Result;
-use crate::journal::StageProgress;
-use crate::model::{Tenant, matches_glob};
+use crate::session::Session;
 use crate::storage::{OpenStorageCache, StorageWriteOptions};
 use crate::weaviate::{Client, Collection};
 

@@ -11,17 +11,17 @@ use super::facts::MemberFacts;
 use super::precheck::selection::selected_backed_up_tenants;
 use crate::archive::Archive;
 use crate::catalog::{TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::points::{GapCause, update_awaited_tenant_marks};
-use crate::commands::inventory::restore_point_summary;
-use crate::commands::listing::reconcile::parse_reject_reasons;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::receiver::{LACKS_REFERENCES, MergeOutcomeCounts};
 use crate::commands::request::RestoreOptions;
 use crate::count::counted;
 use crate::error::{Kind, Result};
+use crate::inventory::points::{GapCause, update_awaited_tenant_marks};
+use crate::inventory::restore_point_summary;
 use crate::job::Job;
+use crate::listing::reconcile::parse_reject_reasons;
+use crate::live::tenants::TENANTS_PER_WINDOW;
+use crate::live::tenants::scope::TenantScope;
 use crate::model::{CollectionName, Tenant};
+use crate::receiver::{LACKS_REFERENCES, MergeOutcomeCounts};
 use crate::weaviate::TenantStatus;
 
 /// A tenant that a merge has left unchanged, and that has fewer objects than its holder.

@@ -1,12 +1,12 @@
 //! Finds the cautions, which are the warnings in the plan of a restore. They tell what the user may not expect: that
 //! the restore has no vectors or erases them, keeps those of another model, or writes expired objects.
 
-use crate::commands::receiver::{AbsentColumns, Caution, TimeToLiveRule};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::scratch::is_scratch_collection;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Kind, Result};
+use crate::receiver::{AbsentColumns, Caution, TimeToLiveRule};
+use crate::session::Session;
 
 impl ArchivePlan {
     /// Adds the cautions, which warn of effects that the user may not expect, to the plan of the target. Reads the

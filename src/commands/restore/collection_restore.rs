@@ -7,31 +7,29 @@ use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, ArchiveSource, Selection, Trailer};
 use crate::commands::backup::safety_archive::SafetyCheck;
-use crate::commands::compare::diff::{
-    self, Change, Comparison, Difference, RestoredPart, UndoneWrites,
-};
-use crate::commands::compare::verify::stage::{self, Verification};
-use crate::commands::listing::reconcile;
-use crate::commands::listing::versions::Versions;
-use crate::commands::live::identity::replicas;
-use crate::commands::live::lookup;
-use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::visits::WindowVisitor;
-use crate::commands::proof::SafetyProof;
-use crate::commands::receiver::{
-    ContentHasher, RestoreOrCopyWording, SinkFactory, Supplier, Target, TargetFacts, conflict_error,
-};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::commands::restore::precheck::{Precheck, SelectedPart, contents};
 use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_objects_list_path};
-use crate::commands::session::Session;
+use crate::compare::diff::{self, Change, Comparison, Difference, RestoredPart, UndoneWrites};
+use crate::compare::verify::stage::{self, Verification};
 use crate::error::Result;
 use crate::format::{ProtectedParts, Shape};
 use crate::job;
 use crate::journal::StageProgress;
+use crate::listing::reconcile;
+use crate::listing::versions::Versions;
+use crate::live::identity::replicas;
+use crate::live::lookup;
+use crate::live::tenants::activation::TenantsToActivate;
+use crate::live::tenants::visits::WindowVisitor;
 use crate::model::{Definition, Key, Renames, Tenant};
+use crate::proof::SafetyProof;
+use crate::receiver::{
+    ContentHasher, RestoreOrCopyWording, SinkFactory, Supplier, Target, TargetFacts, conflict_error,
+};
+use crate::session::Session;
 use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
 

@@ -7,20 +7,20 @@
 use std::path::{Path, PathBuf};
 
 use crate::commands::driver::Driver;
-use crate::commands::inventory::{
-    OlderArchive, format_to_minute, next_older_archive, read_marks, record,
-    substitute_user_chosen_archives,
-};
-use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::request::{Request, RestoreOptions, Work};
 use crate::commands::restore::RestoreOperation;
 use crate::commands::restore::group::Group;
-use crate::commands::session::{Session, Unfinished};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Restart, Result};
+use crate::inventory::{
+    OlderArchive, format_to_minute, next_older_archive, read_marks, record,
+    substitute_user_chosen_archives,
+};
 use crate::job::{Identity, JobId};
 use crate::journal::{JobFolder, StateDir};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::recorded::{RecordedJob, unfinished};
+use crate::session::{Session, Unfinished};
 
 /// True if an unfinished restore has found an archive damaged, and so needs another one.
 pub(crate) fn any_job_awaits_other_archive(state: &StateDir) -> bool {

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::commands::receiver::{DanglingReferenceFinder, Supplier};
 use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
@@ -12,6 +11,7 @@ use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::error::Result;
 use crate::job::Job;
 use crate::model::{CollectionName, Tenant};
+use crate::receiver::{DanglingReferenceFinder, Supplier};
 
 /// Records in `facts` the number of rejected objects of `member` that lack only references to objects which the source
 /// did not have either, and the shared collections that lack the targets of other references.

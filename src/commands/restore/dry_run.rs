@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use crate::commands::backup::safety_backup::SafetyBackup;
-use crate::commands::compare::diff::{self, RestoredPart};
-use crate::commands::earlier::Earlier;
-use crate::commands::receiver::{ConflictCounts, check_handwritten_schema};
 use crate::commands::restore::precheck::SelectedPart;
 use crate::commands::restore::retry::check_retry_target_identity;
 use crate::commands::restore::{ArchivePlan, plan};
-use crate::commands::session::{Session, estimate};
+use crate::compare::diff::{self, RestoredPart};
+use crate::earlier::Earlier;
 use crate::error::Result;
 use crate::job::Identity;
+use crate::receiver::{ConflictCounts, check_handwritten_schema};
+use crate::session::{Session, estimate};
 use crate::weaviate::Collection;
 
 /// Carries out the dry run for one archive: makes the same checks and decisions as the real restore, and shows the

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use super::ArchivePlan;
-use crate::commands::receiver::are_all_written_targets_gone;
-use crate::commands::recorded::notes::HAS_ITS_ARCHIVE;
-use crate::commands::recorded::{RecordedJob, continued};
 use crate::commands::request::{LeftOut, Request, RestoreAllRequest, RestoreOptions, Work};
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
 use crate::error::Result;
 use crate::journal::State;
+use crate::receiver::are_all_written_targets_gone;
+use crate::recorded::notes::HAS_ITS_ARCHIVE;
+use crate::recorded::{RecordedJob, continued};
+use crate::session::Session;
+use crate::session::server::Server;
 use crate::weaviate::Role;
 
 /// An earlier restore job, with the options that it has recorded. `col restore --all` uses it to continue or skip the

@@ -9,13 +9,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::earlier::Earlier;
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::build_archive_selection;
-use crate::commands::session::Session;
+use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Note, State};
 use crate::model::{CollectionName, ExpirySettings, Filter};
+use crate::session::Session;
 
 /// The note with the target's [`ExpirySettings`] as JSON, if the job leaves expired objects out.
 const TARGET_EXPIRY: Note<String> = Note::named("target expiry");

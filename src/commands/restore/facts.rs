@@ -5,16 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::is_half_or_more_lost;
-use crate::commands::receiver::{
-    CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts,
-};
 use crate::commands::restore::precheck::SelectedPart;
-use crate::commands::session::facts::require_stage_result;
 use crate::engine;
 use crate::error::Result;
 use crate::job::Job;
 use crate::journal::JobFolder;
 use crate::model::Tenant;
+use crate::receiver::{CommonTargetFacts, PreparedCollection, SkippedAliases, Stage, TargetFacts};
+use crate::session::facts::require_stage_result;
 
 /// The results of the stages of a restore, for each collection of the group in order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -6,17 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::archive::Archive;
-use crate::commands::receiver::{
-    TargetPlan, adapt_schema_to_version, empty_blob_hashes_warning,
-    find_unacceptable_reference_property, incompatible_error,
-};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::group::Group;
 use crate::commands::restore::triage::{describe_possible_vector_cost, needs_user_decision};
-use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Silent;
 use crate::model::Definition;
+use crate::receiver::{
+    TargetPlan, adapt_schema_to_version, empty_blob_hashes_warning,
+    find_unacceptable_reference_property, incompatible_error,
+};
+use crate::session::Session;
 use crate::weaviate::{Client, Collection};
 
 /// The findings of a forecast. Each map is keyed by the name of a collection, and has only the collections with such a

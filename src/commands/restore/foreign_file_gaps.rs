@@ -4,9 +4,9 @@ use std::path::Path;
 
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::collection_restore::archived_object_hasher;
-use crate::commands::session::Session;
 use crate::error::Result;
 use crate::model::stored_name;
+use crate::session::Session;
 use crate::weaviate::Collection;
 
 /// A warning that names the properties which existing objects lose, because a merge replaces them by rows without

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Archive;
-use crate::commands::inventory::record;
-use crate::commands::receiver::check_reference_properties;
 use crate::commands::restore::job_identity::{ArchiveToRestore, build_restore_job_identity};
 use crate::commands::restore::replacement_checks::require_whole_archive;
 use crate::commands::restore::tenant_move::renamed_tenant_view;
 use crate::commands::restore::{ArchivePlan, RestoreOperation, RestoreOptions};
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::record;
 use crate::job::Identity;
 use crate::model::Renames;
 use crate::printed;
+use crate::receiver::check_reference_properties;
+use crate::session::Session;
 use crate::storage::is_remote;
 use crate::weaviate::{with_multi_tenancy_enabled, with_names, without_references};
 

@@ -15,22 +15,20 @@ use super::left_alone::ExistingTenants;
 use super::{ArchivePlan, RestoreOperation};
 use crate::archive::{Archive, TenantsSuppliedByArchive, open_older_archive};
 use crate::catalog::TenantHash;
-use crate::commands::earlier::Earlier;
-use crate::commands::inventory::points::{
-    Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources,
-};
-use crate::commands::inventory::related::SharedDestinations;
-use crate::commands::inventory::{DestinationContents, left_out_tenant_names};
-use crate::commands::live::lookup::absolute_path;
-use crate::commands::receiver::{VectorModelChange, vector_names};
-use crate::commands::recorded::RecordedJob;
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::{Session, run_on_blocking_thread};
+use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Event;
+use crate::inventory::points::{Gap, GapCause, HOLDERS, HolderCheck, HolderSearch, TenantSources};
+use crate::inventory::related::SharedDestinations;
+use crate::inventory::{DestinationContents, left_out_tenant_names};
 use crate::job::{ConflictPolicy, Member};
 use crate::journal::{JobFolder, State};
+use crate::live::lookup::absolute_path;
 use crate::model::{Definition, PropertyType, Tenant, matches_glob, stored_name};
+use crate::receiver::{VectorModelChange, vector_names};
+use crate::recorded::RecordedJob;
+use crate::session::{Session, run_on_blocking_thread};
 use crate::weaviate::Collection;
 
 /// The holders of one archive.

@@ -4,19 +4,19 @@
 use serde_json::json;
 
 use crate::archive::{Archive, ColumnMappingOptions, Reading, Selection};
-use crate::commands::compare::verify::stage;
-use crate::commands::live::lookup;
-use crate::commands::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
-use crate::commands::recorded::RecordedJob;
-use crate::commands::recorded::setting_names::{
-    ALIAS_OF, BACKUP_FIRST, MOVED_TENANT, READING, REFERENCES, REPLACE, SCHEMA,
-};
 use crate::commands::request::{RestoreAllRequest, RestoreOptions, Retry};
 use crate::commands::restore::precheck::tenants::foreign_file_tenant_states;
+use crate::compare::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobKind};
 use crate::journal::State;
+use crate::live::lookup;
 use crate::model::{CollectionName, Definition, set_member};
+use crate::receiver::{WantedSchema, check_all_distance_metrics, incompatible_error};
+use crate::recorded::RecordedJob;
+use crate::recorded::setting_names::{
+    ALIAS_OF, BACKUP_FIRST, MOVED_TENANT, READING, REFERENCES, REPLACE, SCHEMA,
+};
 use crate::weaviate::Collection;
 
 /// A setting of the identity: the user's options for the columns of other programs' files, as JSON.

@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::catalog::{LastCopy, TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::DestinationContents;
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::Session;
 use crate::error::Result;
+use crate::inventory::DestinationContents;
 use crate::job::ConflictPolicy;
+use crate::session::Session;
 use crate::weaviate::TenantStatus;
 
 /// The greatest number of inactive tenants that a recovery activates to count them, if most tenants still exist.

@@ -21,24 +21,22 @@ use super::{
 };
 use crate::commands::access::{Transfer, WithAccess};
 use crate::commands::backup::safety_archive::release_safety_archives;
-use crate::commands::compare::verify::stage;
 use crate::commands::driver::{Driver, NewJob, Operation};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::inventory::read_marks::ArchivesInUse;
-use crate::commands::live::identity::check_server_address_unchanged;
-use crate::commands::receiver::{
-    self, Receiver, Target, VectorModelChange, check_reference_properties,
-};
-use crate::commands::recorded::notes::IMPORT;
 use crate::commands::request::Work;
-use crate::commands::session::question::{Question, Risk};
-use crate::commands::session::shares::SHARE;
-use crate::commands::session::{ClaimedJob, Outcome, Session};
+use crate::compare::verify::stage;
 use crate::count::join_names_for_display;
+use crate::earlier::{Earlier, Fate};
 use crate::engine::decode_facts;
 use crate::error::{Restart, Result};
+use crate::inventory::read_marks::ArchivesInUse;
 use crate::job::Identity;
 use crate::journal::{JobFolder, Obligation, State};
+use crate::live::identity::check_server_address_unchanged;
+use crate::receiver::{self, Receiver, Target, VectorModelChange, check_reference_properties};
+use crate::recorded::notes::IMPORT;
+use crate::session::question::{Question, Risk};
+use crate::session::shares::SHARE;
+use crate::session::{ClaimedJob, Outcome, Session};
 use crate::storage::OpenStorageCache;
 use crate::sync::Mutex;
 

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::commands::receiver::Contents;
 use crate::commands::restore::collection_restore::CollectionRestore;
-use crate::commands::session::pipes;
 use crate::error::{Kind, Result};
 use crate::model::{Beacon, CollectionName, Key, ObjectId, Tenant};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::receiver::Contents;
+use crate::session::pipes;
 use crate::weaviate::Collection;
 
 /// The number of a collection's targets that are looked up at most. One that is missing justifies the advice.

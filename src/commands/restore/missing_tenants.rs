@@ -12,17 +12,17 @@ use super::holders::new_holder_search;
 use super::scratch::is_scratch_collection;
 use crate::archive::Archive;
 use crate::catalog::TenantHash;
-use crate::commands::inventory::DestinationContents;
-use crate::commands::inventory::points::{
-    AwaitedTenants, GapCause, HolderCheck, MAX_PRINTED_TENANTS, TenantRestore,
-};
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::Result;
+use crate::inventory::DestinationContents;
+use crate::inventory::points::{
+    AwaitedTenants, GapCause, HolderCheck, MAX_PRINTED_TENANTS, TenantRestore,
+};
 use crate::job::Verdict;
 use crate::model::CollectionName;
 use crate::printed::Flag;
+use crate::session::{Session, run_on_blocking_thread};
 use crate::weaviate::Collection;
 
 pub(super) fn abridge_names(names: &BTreeSet<String>) -> String {

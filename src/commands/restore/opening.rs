@@ -8,14 +8,14 @@ use super::RestoreOperation;
 use super::damage::unreadable_archive_hint;
 use super::target_name::default_target_name;
 use crate::archive::{Archive, Reading};
-use crate::commands::inventory::{ChosenArchives, warn_of_earlier_unaccepted_losses};
-use crate::commands::receiver::Reshape;
 use crate::commands::request::{LeftOut, RestoreOptions};
-use crate::commands::session::server::Server;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
 use crate::format::values::json::list_first_names_for_message;
+use crate::inventory::{ChosenArchives, warn_of_earlier_unaccepted_losses};
 use crate::model::{CollectionName, Definition, Renames};
+use crate::receiver::Reshape;
+use crate::session::server::Server;
+use crate::session::{Session, run_on_blocking_thread};
 use crate::weaviate::with_names;
 
 /// The options that the user has given for all archives of one restore command.

@@ -4,10 +4,10 @@
 //! `commands/request/restore.rs` declares the options, and `replacement_checks` refuses those that exclude each other.
 
 use crate::archive::{Archive, Contents};
-use crate::commands::receiver::{RestoreOrCopyWording, TargetRules};
 use crate::commands::request::RestoreOptions;
 use crate::error::Result;
 use crate::model::CollectionName;
+use crate::receiver::{RestoreOrCopyWording, TargetRules};
 use crate::weaviate::Client;
 
 impl RestoreOptions {

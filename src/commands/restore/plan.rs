@@ -1,12 +1,12 @@
 //! The plan of a restore, as the user sees it.
 
-use crate::commands::earlier::Earlier;
-use crate::commands::live::lookup;
 use crate::commands::restore::report::describe_tenants_backup_omitted;
 use crate::commands::restore::{ArchivePlan, RestoreOptions, foreign_file_gaps};
 use crate::count::{counted_of, grouped};
+use crate::earlier::Earlier;
 use crate::event::Plan;
 use crate::job::Identity;
+use crate::live::lookup;
 
 /// Builds the plan for one archive, which the user sees before the restore and with each request for confirmation.
 pub(super) fn plan(planned: &ArchivePlan) -> Plan {

@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::IdentityGuard;
-use crate::commands::live::obligations;
-use crate::commands::session::Session;
+use crate::earlier::{Earlier, Fate};
 use crate::error::Result;
 use crate::journal::Flag;
+use crate::live::identity::IdentityGuard;
+use crate::live::obligations;
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The flag in the state of a provisional job.

@@ -3,20 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::earlier::Earlier;
-use crate::commands::inventory::{Shrinkage, format_to_minute, quoted};
-use crate::commands::live::lookup;
-use crate::commands::receiver::{
-    VectorModelChange, incompatible_error, is_ref2vec_module, vectorization_cost_question,
-};
 use crate::commands::restore::plan::plan;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
-use crate::commands::session::Session;
-use crate::commands::session::question::{Question, Risk};
 use crate::count::counted;
+use crate::earlier::Earlier;
 use crate::error::Result;
 use crate::event::Plan;
+use crate::inventory::{Shrinkage, format_to_minute, quoted};
+use crate::live::lookup;
+use crate::receiver::{
+    VectorModelChange, incompatible_error, is_ref2vec_module, vectorization_cost_question,
+};
+use crate::session::Session;
+use crate::session::question::{Question, Risk};
 use crate::weaviate::Collection;
 
 /// One question for each collection in which a merge may overwrite data.

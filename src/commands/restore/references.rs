@@ -4,7 +4,6 @@
 //! one bit per object in the order of its lanes, so both passes must use the same lanes.
 
 use crate::archive::ArchiveSource;
-use crate::commands::receiver::{FirstPassOutcome, SecondPassMember};
 use crate::commands::restore::archive_pages::archive_pages_within;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
@@ -12,6 +11,7 @@ use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Job, Lane, Pass, Receipt, Written};
 use crate::model::Key;
 use crate::pipe::{Budget, Page, Source};
+use crate::receiver::{FirstPassOutcome, SecondPassMember};
 
 /// A source that reads the objects of an archive for the references pass, in the same lanes as the first pass.
 pub(super) struct ReferenceSource {

@@ -2,11 +2,11 @@
 //! live data, so applications lose whatever it lacks.
 
 use crate::archive::{Archive, Contents};
-use crate::commands::inventory::left_out_tenant_names;
-use crate::commands::inventory::record::has_recorded_difference;
 use crate::commands::request::RestoreOptions;
 use crate::count::some_of;
 use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
+use crate::inventory::left_out_tenant_names;
+use crate::inventory::record::has_recorded_difference;
 use crate::job::ConflictPolicy;
 use crate::printed;
 

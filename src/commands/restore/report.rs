@@ -1,24 +1,24 @@
 //! Judges the restore of one collection, and writes the notes for its report.
 
 use crate::archive::Archive;
-use crate::commands::compare::verify::stage;
-use crate::commands::live::identity::replicas;
-use crate::commands::receiver::{
-    MergeOutcomeCounts, REWRITE_BY_IDS, STAYS_DELETED, Supplier, TargetFacts,
-    dangling_references_note, reports_prevented_loss,
-};
-use crate::commands::recorded::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::missing_tenants::verdict_on_shrunken_tenants;
 use crate::commands::restore::precheck::selection::build_archive_selection;
-use crate::commands::session::report::{self, ArchiveDetails};
-use crate::commands::session::{pipes, rejects};
+use crate::compare::verify::stage;
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Tally, Verdict};
+use crate::live::identity::replicas;
 use crate::model::Tenant;
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::receiver::{
+    MergeOutcomeCounts, REWRITE_BY_IDS, STAYS_DELETED, Supplier, TargetFacts,
+    dangling_references_note, reports_prevented_loss,
+};
+use crate::recorded::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
+use crate::session::report::{self, ArchiveDetails};
+use crate::session::{pipes, rejects};
 
 impl CollectionRestore<'_> {
     /// The verdict on the restore of this collection. Adds a sentence for each finding to `notes`.

@@ -8,29 +8,29 @@ use std::collections::BTreeSet;
 
 use crate::archive::Archive;
 use crate::commands::driver::unwrap_job_folder_arc;
-use crate::commands::earlier::Earlier;
-use crate::commands::listing::reconcile;
-use crate::commands::live::identity::{
-    CollectionAge, IdentityMarks, IsSameCollection, check_server_address_unchanged,
-    compare_age_with_job, find_changed_witnesses, identify_collection, moved_flag_vouches,
-};
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::live::tenants::writes::OwnWritesFile;
-use crate::commands::live::tenants::{TENANTS_PER_WINDOW, undo};
-use crate::commands::recorded::RecordedJob;
-use crate::commands::recorded::notes::SERVER_START_TIME;
-use crate::commands::recorded::setting_names::RETRIED;
 use crate::commands::request::Retry;
 use crate::commands::restore::provisional::PROVISIONAL;
 use crate::commands::restore::{
     ArchivePlan, RestoreOperation, RestoreOptions, plans_with_anything_to_restore,
 };
-use crate::commands::session::{ClaimedJob, Session};
 use crate::count::{counted, grouped};
+use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
 use crate::job::{ConflictPolicy, Identity, JobId};
 use crate::journal::{JobFolder, State, StateDir};
+use crate::listing::reconcile;
+use crate::live::identity::{
+    CollectionAge, IdentityMarks, IsSameCollection, check_server_address_unchanged,
+    compare_age_with_job, find_changed_witnesses, identify_collection, moved_flag_vouches,
+};
+use crate::live::tenants::scope::TenantScope;
+use crate::live::tenants::writes::OwnWritesFile;
+use crate::live::tenants::{TENANTS_PER_WINDOW, undo};
 use crate::printed;
+use crate::recorded::RecordedJob;
+use crate::recorded::notes::SERVER_START_TIME;
+use crate::recorded::setting_names::RETRIED;
+use crate::session::{ClaimedJob, Session};
 use crate::weaviate::{Collection, TenantStatus};
 
 impl Retry {

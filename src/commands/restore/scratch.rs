@@ -1,11 +1,11 @@
 //! The scratch collections of a drill: their names, the obligation to delete them, and their deletion.
 
-use crate::commands::proof::Deletion;
-use crate::commands::session::Session;
 use crate::error::{Error, Result};
 use crate::event::Event;
 use crate::journal::{JobFolder, Obligation};
 use crate::model::{CollectionName, without_namespace};
+use crate::proof::Deletion;
+use crate::session::Session;
 use crate::weaviate::{Client, Collection};
 
 const PREFIX: &str = "ELYSIACTL_drill_";

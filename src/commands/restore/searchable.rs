@@ -6,19 +6,19 @@ use std::collections::BTreeSet;
 use tokio::sync::OnceCell;
 
 use crate::archive::QuantizerTrainingStates;
-use crate::commands::compare::diff::Comparison;
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::identity::replicas;
-use crate::commands::live::tenants::visits::WindowVisitor;
-use crate::commands::receiver::{IndexStageJob, Supplier, TargetFacts};
 use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::session::OperationFuture;
+use crate::compare::diff::Comparison;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Job;
+use crate::listing::versions::{Version, Versions};
+use crate::live::identity::replicas;
+use crate::live::tenants::visits::WindowVisitor;
 use crate::model::{Key, Tenant};
 use crate::pipe::Sink;
+use crate::receiver::{IndexStageJob, Supplier, TargetFacts};
+use crate::session::OperationFuture;
 use crate::sync::erased;
 use crate::weaviate::TrainableQuantizers;
 

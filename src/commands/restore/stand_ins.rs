@@ -5,14 +5,14 @@
 
 use super::opening::OpenedArchives;
 use super::{ArchivePlan, RestoreOperation};
-use crate::commands::inventory::{OlderCopy, SharedName, StandIns};
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::{OlderCopy, SharedName, StandIns};
 use crate::job::Verdict;
 use crate::model::{CollectionName, Tenant};
 use crate::printed::{Flag, PrintedCommand};
+use crate::session::Session;
+use crate::session::server::Server;
 use crate::weaviate::Collection;
 
 impl RestoreOptions {

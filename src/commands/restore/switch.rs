@@ -5,19 +5,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::tenants::change;
-use crate::commands::live::tenants::presence::fetch_visible_tenants;
-use crate::commands::receiver::{Caution, curl_put_command};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::facts::MemberFacts;
-use crate::commands::session::Session;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
 use crate::job::Verdict;
+use crate::live::obligations::definition::active_tenants_among;
+use crate::live::tenants::change;
+use crate::live::tenants::presence::fetch_visible_tenants;
 use crate::model::{CollectionName, Tenant};
+use crate::receiver::{Caution, curl_put_command};
+use crate::session::Session;
 use crate::weaviate::TenantStatus;
 
 impl ArchivePlan {

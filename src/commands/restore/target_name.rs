@@ -5,14 +5,14 @@
 //! job that is resumed by its id keeps its target, whichever release has begun it.
 
 use crate::archive::Archive;
-use crate::commands::live::lookup;
-use crate::commands::recorded::continued;
 use crate::commands::request::RestoreOptions;
-use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::values::json::list_first_names_for_message;
+use crate::live::lookup;
 use crate::model::CollectionName;
 use crate::printed;
+use crate::recorded::continued;
+use crate::session::Session;
 
 /// The name of the collection into which the `archive` of this `request` is restored. `suffix` is the value of
 /// `--name-suffix`, or empty. Warns if the name in another program's file wins over that of `--schema`.

@@ -20,20 +20,18 @@ use crate::archive::{Archive, Hex, short_name};
 use crate::catalog::{
     ArchiveRef, HistoryKey, LastCopy, RestoreMark, TenantHash, TenantsFromArchive,
 };
-use crate::commands::inventory::points::{
+use crate::commands::request::RestoreOptions;
+use crate::error::Result;
+use crate::inventory::points::{
     has_unfinished_archive, is_newest_backup_of_server, was_found_deleted_since,
 };
-use crate::commands::inventory::record::storage_with_archive_permissions;
-use crate::commands::inventory::{
-    DestinationContents, left_out_tenant_names, restore_point_summary,
-};
-use crate::commands::live::lookup::absolute_path;
-use crate::commands::receiver::{MergeOutcomeCounts, TargetFacts as _};
-use crate::commands::request::RestoreOptions;
-use crate::commands::session::{Session, run_on_blocking_thread};
-use crate::error::Result;
+use crate::inventory::record::storage_with_archive_permissions;
+use crate::inventory::{DestinationContents, left_out_tenant_names, restore_point_summary};
 use crate::job::{Job, Receipt};
+use crate::live::lookup::absolute_path;
 use crate::model::Tenant;
+use crate::receiver::{MergeOutcomeCounts, TargetFacts as _};
+use crate::session::{Session, run_on_blocking_thread};
 use crate::storage::{self, Storage};
 use crate::weaviate::{Collection, TenantState};
 

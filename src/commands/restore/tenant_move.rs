@@ -1,14 +1,14 @@
 //! Restores one tenant of an archive under another name, or as a collection without tenants.
 
 use crate::archive::Archive;
-use crate::commands::live::lookup;
-use crate::commands::receiver::incompatible_error;
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::error::Result;
+use crate::live::lookup;
 use crate::model::Tenant;
 use crate::pipe::{Selection, TenantMove};
 use crate::printed;
+use crate::receiver::incompatible_error;
 
 /// A view of `archive` that has only the tenant which the request moves, under its new name. If the request moves no
 /// tenant, the archive is returned as it is.

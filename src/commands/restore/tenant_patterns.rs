@@ -13,15 +13,15 @@ use jiff::SignedDuration;
 use super::opening::OpenedArchives;
 use crate::archive::Archive;
 use crate::catalog::{CatalogArchive, TenantHash};
-use crate::commands::inventory::points::TenantRestore;
-use crate::commands::inventory::{DestinationContents, format_to_minute};
 use crate::commands::request::{LeftOut, RestoreOptions};
 use crate::commands::restore::archive_pages::archive_pages;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::points::TenantRestore;
+use crate::inventory::{DestinationContents, format_to_minute};
 use crate::model::{closest, matches_glob, selected_by};
 use crate::printed::{self, Flag};
+use crate::session::{Session, run_on_blocking_thread};
 
 /// The difference in start times beyond which an archive counts as much older than another. It then cannot show which
 /// tenants existed at the time of the newer archive.

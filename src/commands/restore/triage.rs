@@ -9,28 +9,28 @@ mod occupied;
 
 use std::collections::BTreeSet;
 
-use crate::commands::inventory::points::{
-    GapCause, TenantSources, restore_command_for_archive, restore_command_for_points,
-};
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::read_first_witnesses;
-use crate::commands::receiver::{
-    CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties,
-    refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
-};
-use crate::commands::recorded::past;
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::already_done::verify_skipped_collection;
 use crate::commands::restore::earlier_options::EarlierRestore;
 use crate::commands::restore::missing_tenants::warn_of_missing_tenants;
 use crate::commands::restore::questions::describe_unconfirmed_vector_cost;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Remedy, Result};
+use crate::inventory::points::{
+    GapCause, TenantSources, restore_command_for_archive, restore_command_for_points,
+};
 use crate::job::Verdict;
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::identity::read_first_witnesses;
 use crate::model::{Definition, ReferenceGraph, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::receiver::{
+    CreatedCollection, MissingProperties, VectorModelChange, check_reference_properties,
+    refuse_collection_named_like_alias, refuse_unconfirmed_vectorization, vector_names,
+};
+use crate::recorded::past;
+use crate::session::Session;
 use crate::storage::OpenStorageCache;
 use crate::weaviate::{Collection, SettingDifference, TenantStatus, definition_holds};
 use occupied::Occupancy;

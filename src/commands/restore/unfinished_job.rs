@@ -1,17 +1,17 @@
 //! Decides whether the target is still the collection of an unfinished restore.
 
 use crate::archive::Selection;
-use crate::commands::compare::diff;
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::live::identity::read_witnesses_across_tenants;
-use crate::commands::recorded::{RecordedJob, unfinished};
 use crate::commands::restore::archive_pages::archive_pages;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
-use crate::commands::session::Session;
-use crate::commands::session::shares::PLANNED;
+use crate::compare::diff;
+use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Result};
+use crate::live::identity::read_witnesses_across_tenants;
 use crate::model::Definition;
 use crate::printed;
+use crate::recorded::{RecordedJob, unfinished};
+use crate::session::Session;
+use crate::session::shares::PLANNED;
 
 pub(super) async fn decide_whether_job_continues(
     session: &Session,

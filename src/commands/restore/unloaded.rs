@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 
 use crate::archive::Contents;
 use crate::commands::driver::Driver;
-use crate::commands::inventory::format_to_minute;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
 use crate::commands::restore::{RestoreOperation, may_have_unfinished_job, restore};
-use crate::commands::session::Outcome;
-use crate::commands::session::server::Server;
 use crate::error::{Error, Result};
+use crate::inventory::format_to_minute;
 use crate::model::ReferenceGraph;
 use crate::printed::{PrintedCommand, Verb};
+use crate::session::Outcome;
+use crate::session::server::Server;
 
 /// True if a restore may do without some of these collections. The collections of `--replace` and `--switch-alias` must
 /// be restored all together or not at all.

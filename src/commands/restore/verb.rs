@@ -6,15 +6,6 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use crate::archive::Contents;
-use crate::commands::compare::verify::stage;
-use crate::commands::inventory::points::restore_command_for_archive;
-use crate::commands::receiver::{
-    FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
-    create_or_check_targets,
-};
-use crate::commands::recorded::notes::{
-    DAMAGED, DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME,
-};
 use crate::commands::request::RestoreOptions;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::dangling_references::record_lacking_references;
@@ -25,16 +16,23 @@ use crate::commands::restore::precheck::tenants::{
 };
 use crate::commands::restore::replace::deletion::delete_objects_archive_lacks;
 use crate::commands::restore::scratch::is_scratch_collection;
-use crate::commands::session::report::{self, TIMES_NOT_RESTORED};
-use crate::commands::session::shares::choose_lane_and_share_counts;
-use crate::commands::session::{OperationFuture, add_to_report};
+use crate::compare::verify::stage;
 use crate::engine::{Ends, SourceMemoryNeeds, Verb};
 use crate::error::{Error, Result};
 use crate::event::Notice;
+use crate::inventory::points::restore_command_for_archive;
 use crate::job::{self, Job, Pass, Summary, Verdict};
 use crate::model::Tenant;
 use crate::pipe::Group;
 use crate::printed::{Flag, PrintedCommand};
+use crate::receiver::{
+    FinishedTarget, Receiver, Stage, Supplier, Target, TargetFacts, build_source_and_sink,
+    create_or_check_targets,
+};
+use crate::recorded::notes::{DAMAGED, DELETED_OBJECTS, REPLACING_OBJECTS, SERVER_START_TIME};
+use crate::session::report::{self, TIMES_NOT_RESTORED};
+use crate::session::shares::choose_lane_and_share_counts;
+use crate::session::{OperationFuture, add_to_report};
 use crate::sync::{Mutex, erased};
 use crate::weaviate::{TenantState, TenantStatus};
 

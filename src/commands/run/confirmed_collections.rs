@@ -4,18 +4,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{
-    IdentityMarks, identify_collection, read_witnesses_across_tenants,
-};
-use crate::commands::live::lookup;
-use crate::commands::recorded::is_resumable_exit_code;
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::RunFolder;
+use crate::live::handle::CollectionHandle;
+use crate::live::identity::{IdentityMarks, identify_collection, read_witnesses_across_tenants};
+use crate::live::lookup;
 use crate::model::CollectionName;
 use crate::printed;
+use crate::recorded::is_resumable_exit_code;
+use crate::session::Session;
 use crate::weaviate::{Client, Collection};
 
 const FILE: &str = "identity.json";

@@ -4,11 +4,11 @@ use crate::commands::backup;
 use crate::commands::driver::Driver;
 use crate::commands::request::Work;
 use crate::commands::run::outcomes::Outcomes;
-use crate::commands::session::Outcome;
-use crate::commands::session::server::Server;
 use crate::error::{Kind, Result};
 use crate::job::Verdict;
 use crate::model::CollectionName;
+use crate::session::Outcome;
+use crate::session::server::Server;
 use crate::weaviate::{Collection, Role};
 
 /// True if the backup of a collection has failed, the user has not named it, and the server says that it does not exist.

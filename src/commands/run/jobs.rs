@@ -13,13 +13,7 @@ use serde_json::json;
 use super::recorded_request::RecordedCommand;
 use crate::commands::driver::checkpoint::{take_over_log, with_lease_check};
 use crate::commands::driver::partitioned::PartitionedJobShares;
-use crate::commands::recorded::named::find_job;
-use crate::commands::recorded::notes::{RUN_ID, time_since};
-use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus, is_verdict_exit_code};
 use crate::commands::request::{RestoreOptions, Work};
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
-use crate::commands::session::shares::SHARES;
 use crate::commands::{backup, restore};
 use crate::count::counted_of;
 use crate::error::{Error, Kind, Result};
@@ -28,6 +22,12 @@ use crate::job::{JobId, Member, Pass};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{Checkpoint, Listed, State, StateDir};
 use crate::printed;
+use crate::recorded::named::find_job;
+use crate::recorded::notes::{RUN_ID, time_since};
+use crate::recorded::{JobList, RecordedJob, RunState, RunStatus, is_verdict_exit_code};
+use crate::session::Session;
+use crate::session::server::Server;
+use crate::session::shares::SHARES;
 
 /// The job or the run that an id names.
 pub(crate) enum JobOrRun {

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use super::recorded_request::RecordedCommand;
 use crate::archive::Archive;
 use crate::commands::backup::safety_archive::safety_archive_paths;
-use crate::commands::recorded::{ExactKind, RecordedJob, unfinished};
 use crate::commands::request::Work;
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::journal::{State, StateDir};
 use crate::printed;
+use crate::recorded::{ExactKind, RecordedJob, unfinished};
 use crate::retry::Policy;
+use crate::session::Session;
 use crate::storage::hurried;
 
 /// The archives that a restore or a drill reads; none for other jobs, and if the job's request is damaged.

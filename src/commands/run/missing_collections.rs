@@ -10,10 +10,10 @@ use jiff::Timestamp;
 
 use crate::catalog::{RunEnd, RunRecord, split_collection_from_archive_name};
 use crate::commands::collections::definitions;
-use crate::commands::session::Session;
 use crate::error::{Kind, Result};
 use crate::job::JobId;
 use crate::model::Selector;
+use crate::session::Session;
 use crate::storage::{StorageWriteOptions, open_with_write_options};
 use crate::weaviate::Connection;
 

@@ -16,29 +16,29 @@ use jiff::Timestamp;
 
 use crate::commands::backup::{self, LaterRestores, is_recent_enough_to_reuse};
 use crate::commands::clear;
-use crate::commands::compare::verify::stage;
 use crate::commands::driver::Driver;
 use crate::commands::driver::checkpoint;
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::record;
-use crate::commands::live::lookup;
-use crate::commands::recorded::notes::time_since;
-use crate::commands::recorded::{
-    JobList, RecordedJob, RunState, RunStatus, continued, is_resumable_exit_code,
-    is_verdict_exit_code,
-};
 use crate::commands::request::{BackupOptions, ClearMethod, ClearOptions, Request, Work};
 use crate::commands::run::confirmed_collections::ConfirmedCollections;
 use crate::commands::run::order::{self, Due};
 use crate::commands::run::outcomes::Outcomes;
-use crate::commands::session::server::Server;
-use crate::commands::session::{Outcome, Session, Unfinished, with_resume_hint};
+use crate::compare::verify::stage;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::new_archives::NewArchives;
+use crate::inventory::record;
 use crate::job::{JobId, JobKind};
 use crate::journal::checkpoint::LogOwnership;
 use crate::journal::{IndexEntry, RunFolder, State};
+use crate::live::lookup;
 use crate::model::CollectionName;
 use crate::printed;
+use crate::recorded::notes::time_since;
+use crate::recorded::{
+    JobList, RecordedJob, RunState, RunStatus, continued, is_resumable_exit_code,
+    is_verdict_exit_code,
+};
+use crate::session::server::Server;
+use crate::session::{Outcome, Session, Unfinished, with_resume_hint};
 use crate::weaviate::{Client, Role};
 
 /// A run that this process works on.

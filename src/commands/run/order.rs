@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus};
 use crate::job::JobKind;
+use crate::recorded::{JobList, RecordedJob, RunState, RunStatus};
 
 /// Why a collection of a run is left to do. The collections are taken in the order of these values.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::{PrunePlan, PrunedArchives};
-use crate::commands::recorded::is_resumable_exit_code;
 use crate::commands::request::LeftOut;
 use crate::commands::restore::drill::DrillResult;
-use crate::commands::session::Outcome;
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
+use crate::inventory::new_archives::NewArchives;
+use crate::inventory::{PrunePlan, PrunedArchives};
 use crate::job::{JobId, Verdict};
+use crate::recorded::is_resumable_exit_code;
+use crate::session::Outcome;
 
 /// The results and errors of all jobs of a request. Only exit code 0 means that the whole request is done.
 #[derive(Debug, Default)]

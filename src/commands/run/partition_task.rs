@@ -14,19 +14,19 @@ use crate::commands::driver::checkpoint::{
 };
 use crate::commands::driver::log_names::whole_job_log_name;
 use crate::commands::driver::partitioned::PartitionedJobShares;
-use crate::commands::inventory::format_to_minute;
-use crate::commands::live::identity::check_server_address_unchanged;
-use crate::commands::recorded::notes::ARCHIVE;
-use crate::commands::recorded::{RecordedJob, named};
 use crate::commands::request::{Partition, Request, Task, Work};
-use crate::commands::session::shares::{PLANNED, SHARE_DONE, SHARES};
-use crate::commands::session::{Outcome, Session, Unfinished, outcome_of_finished_job};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::inventory::format_to_minute;
 use crate::journal::checkpoint::{JobSnapshot, LogOwnership};
 use crate::journal::{Checkpoint, Flag, State};
+use crate::live::identity::check_server_address_unchanged;
 use crate::printed::{self, PrintedCommand, Verb};
+use crate::recorded::notes::ARCHIVE;
+use crate::recorded::{RecordedJob, named};
+use crate::session::shares::{PLANNED, SHARE_DONE, SHARES};
+use crate::session::{Outcome, Session, Unfinished, outcome_of_finished_job};
 use crate::weaviate::Role;
 
 /// The longest time between two checks of a job that another process works on.

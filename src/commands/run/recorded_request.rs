@@ -5,17 +5,17 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use super::NamedBy;
-use crate::commands::live::identity;
-use crate::commands::recorded::continued::FirstCommand;
-use crate::commands::recorded::notes::time_since;
-use crate::commands::recorded::{JobList, RecordedJob, RunState, RunStatus};
 use crate::commands::request::{self, Limits, Request, RequiredAccess, Work};
 use crate::commands::run::released_jobs::rebuild_job_options;
 use crate::commands::{backup, copy, restore};
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::{Reached, State, StateDir};
+use crate::live::identity;
 use crate::printed;
+use crate::recorded::continued::FirstCommand;
+use crate::recorded::notes::time_since;
+use crate::recorded::{JobList, RecordedJob, RunState, RunStatus};
 
 /// The recorded address and connection settings with which a job or a run has reached one of its servers.
 pub(crate) struct Endpoint {

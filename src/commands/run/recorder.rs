@@ -7,13 +7,13 @@ use jiff::Timestamp;
 
 use crate::catalog::{RunEnd, RunMember, RunRecord};
 use crate::commands::access::{losses, stored};
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::recorded::{RunState, is_resumable_exit_code};
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::run::outcomes::Outcomes;
-use crate::commands::session::Session;
 use crate::error::Result;
+use crate::inventory::new_archives::NewArchives;
 use crate::model::{AccessRules, Selector};
+use crate::recorded::{RunState, is_resumable_exit_code};
+use crate::session::Session;
 
 /// Adds the archives of a run to the catalogues of their destinations. A failure is only a warning, because the backups
 /// are complete without that.

@@ -8,19 +8,19 @@ use serde::de::DeserializeOwned;
 
 use crate::archive::{Format, Reading};
 use crate::commands::copy::decode_definitions;
-use crate::commands::live::source::Inactive;
-use crate::commands::receiver::Reshape;
-use crate::commands::recorded::{ExactKind, InactiveTenants, JobSettings};
 use crate::commands::request::{
     BackupOptions, BlockedUntil, ClearInactive, ClearMethod, ClearOptions, CopyOptions, Labels,
     RestoreOptions, Work,
 };
-use crate::commands::session::subset::Subset;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::{Identity, JobKind};
 use crate::journal::{Flag, Note, State, StateDir};
+use crate::live::source::Inactive;
 use crate::model::{CollectionName, Definition, IdSet};
+use crate::receiver::Reshape;
+use crate::recorded::{ExactKind, InactiveTenants, JobSettings};
+use crate::session::subset::Subset;
 
 /// The verb and the options of `job`, rebuilt from its state. The caller adds the options that its notes record, as for
 /// every job.

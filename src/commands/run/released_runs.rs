@@ -1,10 +1,10 @@
 //! Finds the unfinished backups of earlier releases, which gave the backups of a profile no cluster label. They can be
 //! continued only without one.
 
-use crate::commands::recorded::{JobList, RunState, RunStatus};
 use crate::commands::request::{Request, Work};
 use crate::error::Result;
 use crate::journal::StateDir;
+use crate::recorded::{JobList, RunState, RunStatus};
 
 /// True if a backup of this server without a label is unfinished.
 pub(crate) fn has_unfinished_unlabelled_backup(jobs: &StateDir, address: &str) -> Result<bool> {

@@ -12,16 +12,16 @@ use super::jobs::cancel::cancel_and_undo_job;
 use super::missing_archives::refuse_missing_archive;
 use super::recorded_request::RecordedCommand;
 use crate::commands::driver::starting_over_message;
-use crate::commands::recorded::{RecordedJob, continued};
 use crate::commands::restore::apply_use_archive_flag;
 use crate::commands::restore::earlier_options::EarlierRestore;
-use crate::commands::session::server::Servers;
-use crate::commands::session::{Session, Unfinished};
 use crate::error::{Error, Kind, Result};
 use crate::event::Silent;
 use crate::journal::{State, StateDir};
 use crate::model::address::Address;
 use crate::printed;
+use crate::recorded::{RecordedJob, continued};
+use crate::session::server::Servers;
+use crate::session::{Session, Unfinished};
 
 /// The unfinished restore to `server` that has this `selection`. `selection_in` takes the selection out of what the
 /// caller has recorded in a request.

@@ -10,12 +10,12 @@ use serde_json::Value;
 
 use super::Outcomes;
 use crate::catalog::split_collection_from_archive_name;
-use crate::commands::recorded::{RecordedJob, is_verdict_exit_code, past};
 use crate::commands::request::{LeftOut, Request, RestoreOptions, Work};
 use crate::error::Error;
 use crate::job::{JobId, Verdict};
 use crate::journal::{State, StateDir};
 use crate::model::CollectionName;
+use crate::recorded::{RecordedJob, is_verdict_exit_code, past};
 
 /// The result of a command for one of its collections: exit code, error, archive and job.
 #[derive(Debug, Default)]

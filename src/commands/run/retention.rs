@@ -10,15 +10,15 @@ use jiff::Timestamp;
 
 use crate::catalog;
 use crate::commands::backup::{counts_as_complete_backup, put_beside_archive};
-use crate::commands::inventory::new_archives::NewArchives;
-use crate::commands::inventory::{PrunePlan, PruneRequest, Scope, plan_prune, prune, record};
-use crate::commands::proof::{IntactArchive, announce_check_from_start};
-use crate::commands::recorded::{JobList, RunState};
 use crate::commands::request::BackupOptions;
 use crate::commands::run::outcomes::Outcomes;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
+use crate::inventory::new_archives::NewArchives;
+use crate::inventory::{PrunePlan, PruneRequest, Scope, plan_prune, prune, record};
 use crate::job::JobKind;
+use crate::proof::{IntactArchive, announce_check_from_start};
+use crate::recorded::{JobList, RunState};
+use crate::session::{Session, run_on_blocking_thread};
 use crate::storage;
 
 /// Marks every complete archive of a run as repeated, except the first one of each collection, so that retention counts

@@ -6,12 +6,12 @@
 use std::path::PathBuf;
 
 use crate::catalog::{self, Choice};
-use crate::commands::inventory::DestinationContents;
-use crate::commands::live::permissions;
-use crate::commands::recorded::is_resumable_exit_code;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
+use crate::inventory::DestinationContents;
+use crate::live::permissions;
 use crate::model::{CollectionName, Selector};
+use crate::recorded::is_resumable_exit_code;
+use crate::session::{Session, run_on_blocking_thread};
 use crate::weaviate::{Client, Connection, Role};
 
 /// Where the earlier backups of a server are.

@@ -5,8 +5,8 @@ use super::finding::Finding;
 use super::recovery::last_run_with_roles;
 use crate::catalog::RunRecord;
 use crate::commands::access::{self, losses, stored};
-use crate::commands::session::Session;
 use crate::model::AccessRules;
+use crate::session::Session;
 use crate::storage::Storage;
 use crate::weaviate::Client;
 

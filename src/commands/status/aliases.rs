@@ -2,7 +2,7 @@
 
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
-use crate::commands::inventory::quoted;
+use crate::inventory::quoted;
 
 impl StatusContext<'_> {
     /// The note, if there is one, about the vanished aliases of the selected collections that are still on the server.

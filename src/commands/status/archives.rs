@@ -13,8 +13,8 @@ use super::finding::{Finding, format_rough_duration, join_first_few_names, time_
 use super::losses::keep_only_last_backup_advice;
 use super::lost_archives::mention_older_state;
 use crate::catalog::{CollectionChoice, DrillMark, Entry, Obstacle};
-use crate::commands::inventory::{Freshness, Status};
 use crate::count::counted;
+use crate::inventory::{Freshness, Status};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {

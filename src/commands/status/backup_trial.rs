@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use super::finding::Finding;
 use crate::commands::access;
-use crate::commands::live::lookup;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::live::lookup;
+use crate::session::{Session, run_on_blocking_thread};
 use crate::storage::{StorageWriteOptions, open_with_write_options};
 use crate::weaviate::{Client, Connection, PASS_GRPC_URL_HINT, Role, TenantStatus, Transport};
 

@@ -13,7 +13,7 @@ use super::job_history::JobHistory;
 use super::recovery::RestoreAllForecast;
 use super::server::ServerState;
 use crate::catalog::{Choice, CollectionChoice, Entry};
-use crate::commands::inventory::{Freshness, Overview};
+use crate::inventory::{Freshness, Overview};
 use crate::model::CollectionName;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::weaviate::TenantStatus;

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use super::active_tenants::ActiveTenants;
 use crate::catalog::{Halving, PointRecord, PointSize, TenantHash, is_half_or_more_lost};
-use crate::commands::inventory::DestinationContents;
 use crate::error::Result;
+use crate::inventory::DestinationContents;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::{Client, TenantStatus};
 

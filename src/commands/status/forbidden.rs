@@ -5,11 +5,11 @@
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
 use super::server::ServerState;
-use crate::commands::live::permissions;
-use crate::commands::session::Session;
 use crate::error::Result;
+use crate::live::permissions;
 use crate::model::CollectionName;
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::Session;
 use crate::weaviate::Client;
 
 impl ServerState {

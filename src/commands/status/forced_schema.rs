@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
-use crate::commands::inventory::points::TenantRestore;
-use crate::commands::receiver::{SchemaChanges, VectorPatch};
+use crate::inventory::points::TenantRestore;
 use crate::model::Definition;
+use crate::receiver::{SchemaChanges, VectorPatch};
 
 /// The command that prints the steps which bring back the archived schema.
 const RUNBOOK_SECTION: &str = "`elysiactl help -k recover#one-collection-was-deleted`";

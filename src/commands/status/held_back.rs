@@ -10,7 +10,7 @@ use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
 use super::job_history::JobStart;
 use crate::catalog::Absence;
-use crate::commands::inventory::accept_loss_command;
+use crate::inventory::accept_loss_command;
 use crate::storage::Storage;
 
 impl StatusContext<'_> {

@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::catalog::Entry;
-use crate::commands::recorded::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
-use crate::commands::recorded::past;
 use crate::commands::request::{LeftOut, RestoreOptions, Work};
 use crate::commands::run::recorded_request::RecordedCommand;
 use crate::journal::{State, StateDir};
+use crate::recorded::notes::{DELETED_OBJECTS, LOCAL_START_TIME, REPLACING_OBJECTS};
+use crate::recorded::past;
 
 /// What the finished restores and copies in the state directory have done to one server: the objects they deleted, the
 /// aliases they switched, and the collections they did not restore.

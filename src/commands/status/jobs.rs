@@ -11,13 +11,13 @@ use super::finding::{Finding, format_rough_duration, join_first_few_names, time_
 use super::lost_target::LostTarget;
 use super::server::ServerState;
 use crate::commands::copy::StandbyLag;
-use crate::commands::live::tenants::borrowed;
-use crate::commands::recorded::{ExactKind, JobList, RecordedJob, RunState, RunStatus};
 use crate::commands::run::missing_archives::find_missing_archive;
 use crate::error::{Kind, Result};
 use crate::job::JobId;
 use crate::journal::{Obligation, State, StateDir};
+use crate::live::tenants::borrowed;
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::recorded::{ExactKind, JobList, RecordedJob, RunState, RunStatus};
 use crate::weaviate::Client;
 
 /// What `status` has learned from the state directory about one server: the findings about jobs and standbys, and the

@@ -5,7 +5,7 @@
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::{Absence, CollectionChoice};
-use crate::commands::inventory::{OlderCopy, format_to_minute};
+use crate::inventory::{OlderCopy, format_to_minute};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// The words by which a remedy is known to have a command that restores archives.

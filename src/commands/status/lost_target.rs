@@ -4,14 +4,14 @@
 
 use super::finding::Finding;
 use super::server::ServerState;
-use crate::commands::live::identity::{
+use crate::journal::{State, StateDir};
+use crate::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, identify_without_retries, was_recreated,
 };
-use crate::commands::recorded::ExactKind;
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::journal::{State, StateDir};
 use crate::model::CollectionName;
 use crate::printed::{self, Flag, PrintedCommand};
+use crate::recorded::ExactKind;
+use crate::recorded::notes::CATCH_UP;
 use crate::weaviate::Client;
 
 /// A target of an unfinished job in which the job cannot continue.

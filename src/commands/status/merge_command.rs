@@ -9,9 +9,9 @@ use super::finding::join_first_few_names;
 use super::forced_schema::SchemaConflict;
 use super::recovery::format_with_decryption_hint;
 use crate::catalog::{Absence, Entry, is_half_or_more_lost};
-use crate::commands::receiver::VectorPatch;
 use crate::model::{ReferenceGraph, reachable_from};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::receiver::VectorPatch;
 use crate::weaviate::definitions_match;
 
 /// Commands that bring lost objects back.

@@ -12,14 +12,14 @@ use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
 use crate::archive::{Archive, Selection};
 use crate::catalog::{ArchiveRef, CollectionChoice, LastCopy, TenantHash};
-use crate::commands::inventory::DestinationContents;
-use crate::commands::listing::archive_scan::ArchiveScan;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
+use crate::inventory::DestinationContents;
+use crate::listing::archive_scan::ArchiveScan;
 use crate::model::{Beacon, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Page, Vector, Visit};
 use crate::printed::Flag;
+use crate::session::Session;
 
 /// The greatest number of archived objects that one `status` reads.
 const MOST_OBJECTS: usize = 20_000;

@@ -46,12 +46,12 @@ use jiff::Timestamp;
 
 use crate::catalog::{self, Choice, Holdings};
 use crate::commands::backup::check_destination_of_profile;
-use crate::commands::inventory::{Overview, is_within_max_age};
 use crate::commands::run::unlisted_collections::collections_last_seen;
-use crate::commands::session::{Session, run_on_blocking_thread};
 use crate::error::Result;
+use crate::inventory::{Overview, is_within_max_age};
 use crate::model::Selector;
 use crate::printed::{Flag, PrintedCommand};
+use crate::session::{Session, run_on_blocking_thread};
 use crate::weaviate::{Client, Connection, Role};
 pub(crate) use backup_trial::BackupTrial;
 use context::StatusContext;

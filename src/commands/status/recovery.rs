@@ -12,16 +12,14 @@ use super::{RemedyFlags, StatusRequest};
 use crate::archive::Archive;
 use crate::catalog::{Choice, CollectionChoice, RunRecord, TenantHash};
 use crate::commands::access::losses::flags_to_restore_access;
-use crate::commands::inventory::listing::map_on_threads;
-use crate::commands::inventory::points::{HolderCheck, TenantSources};
-use crate::commands::inventory::{
-    DestinationContents, has_readable_tenant_names, left_out_tenant_names,
-};
 use crate::commands::restore::forecast::{Forecast, Forecaster};
 use crate::commands::restore::holders::new_holder_search;
-use crate::commands::session::Session;
 use crate::error::{Kind, Result};
+use crate::inventory::listing::map_on_threads;
+use crate::inventory::points::{HolderCheck, TenantSources};
+use crate::inventory::{DestinationContents, has_readable_tenant_names, left_out_tenant_names};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The greatest number of archives that are open at the same time while a restore is forecast.

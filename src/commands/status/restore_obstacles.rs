@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::Obstacle;
-use crate::commands::inventory::quoted;
 use crate::error::Error;
+use crate::inventory::quoted;
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 impl StatusContext<'_> {

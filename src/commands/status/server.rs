@@ -13,16 +13,15 @@ use super::active_tenants::ActiveTenants;
 use super::counts::{LiveCount, TenantStates, compare_count_with_archive};
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::Halving;
-use crate::commands::inventory::DestinationContents;
-use crate::commands::inventory::quoted;
-use crate::commands::live::read_only::{self, ReadOnlyShards};
-use crate::commands::live::{lookup, permissions};
 use crate::commands::restore::scratch::is_scratch_collection;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::{DestinationContents, quoted};
+use crate::live::read_only::{self, ReadOnlyShards};
+use crate::live::{lookup, permissions};
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed::{PrintedCommand, Verb};
+use crate::session::Session;
 use crate::weaviate::{Client, TenantStatus};
 
 /// The greatest number of read-only shards that one suggested `curl` command sets to `READY`.

@@ -2,16 +2,16 @@
 //!
 //! A restore takes such a tenant from an older archive, its holder. This module reports how old the holders are, and
 //! which tenants a restore would lack. It also reports awaited tenants: those that an earlier restore has left missing
-//! on the server, although an archive holds them. `commands/inventory/points` does the search for holders.
+//! on the server, although an archive holds them. `inventory/points` does the search for holders.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::StatusContext;
 use super::finding::{Finding, format_rough_duration, join_first_few_names, time_since};
 use crate::catalog::{CollectionChoice, TenantHash, counts_for_cluster};
-use crate::commands::inventory::accept_loss_command;
-use crate::commands::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::count::counted;
+use crate::inventory::accept_loss_command;
+use crate::inventory::points::{AwaitedTenants, Gap, GapCause, TenantRestore};
 use crate::weaviate::TenantStatus;
 
 impl StatusContext<'_> {

@@ -6,8 +6,8 @@
 use super::context::StatusContext;
 use super::finding::Finding;
 use super::server::ServerState;
-use crate::commands::inventory::format_to_minute;
 use crate::error::Unloaded;
+use crate::inventory::format_to_minute;
 use crate::printed::{PrintedCommand, Verb};
 use crate::weaviate::Client;
 

@@ -10,8 +10,8 @@ use super::context::StatusContext;
 use super::counts::last_saved_states;
 use super::finding::{Finding, join_first_few_names};
 use crate::catalog::{CollectionChoice, TenantHash};
-use crate::commands::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
 use crate::count::counted;
+use crate::inventory::points::{AwaitedTenants, MAX_PRINTED_TENANTS, TenantRestore};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
 /// How the server has lost the objects of a tenant.

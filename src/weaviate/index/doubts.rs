@@ -5,7 +5,7 @@
 //! coordinates that makes the server index the object again.
 //!
 //! A job remembers its doubts across a crash, besides the intents in its journal. `reindexer.rs` resolves them, and
-//! `commands/live/indexes/interrupted.rs` stores them in the job's folder.
+//! `live/indexes/interrupted.rs` stores them in the job's folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use elysiactl::api::{ClearInactive, ClearMethod, Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::{Activity, Sandbox, Settings, Store, When, sample_definition};
-use elysiactl::testing::commands::{self, Session};
 use elysiactl::testing::journal::{Listed, StateDir, StoreKind};
+use elysiactl::testing::session::Session;
 use serde_json::{Value, json};
 use support::{COLLECTION, ClearRequest, Fixture, api, status};
 
@@ -132,7 +132,7 @@ impl ClearFixture {
     }
 
     pub fn jobs(&self) -> Vec<Listed> {
-        commands::list_jobs(&self.state()).unwrap()
+        elysiactl::testing::recorded::list_jobs(&self.state()).unwrap()
     }
 
     pub fn state(&self) -> StateDir {

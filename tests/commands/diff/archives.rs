@@ -3,7 +3,7 @@
 use elysiactl::api::{Codec, Format};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::Activity;
-use elysiactl::testing::commands::{Change, Difference, reseal};
+use elysiactl::testing::compare::{Change, Difference, reseal};
 use serde_json::{Value, json};
 use support::api;
 

@@ -2,7 +2,7 @@
 
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Activity, Store};
-use elysiactl::testing::commands::{Change, Comparison, Difference};
+use elysiactl::testing::compare::{Change, Comparison, Difference};
 use elysiactl::testing::format::Part;
 use serde_json::json;
 

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use elysiactl::api::{Codec, Format, Inactive, Outcome};
 use elysiactl::sandbox::{Activity, ObjectFault, RequestInfo, Snapshot};
-use elysiactl::testing::commands::{Comparison, list_jobs};
+use elysiactl::testing::compare::Comparison;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::compare::verify_live;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use elysiactl::api::Format;
 use elysiactl::sandbox::{Activity, Store};
 use elysiactl::testing::archive::Archive;
-use elysiactl::testing::commands::{Comparison, DiffRequest, Difference};
+use elysiactl::testing::compare::{Comparison, DiffRequest, Difference};
 use elysiactl::testing::model::Key;
 use serde_json::{Value, json};
 use support::api::backup;

@@ -2,7 +2,7 @@
 
 use elysiactl::api::{Codec, Format};
 use elysiactl::sandbox::Store;
-use elysiactl::testing::commands::{Change, Difference};
+use elysiactl::testing::compare::{Change, Difference};
 use elysiactl::testing::format::Part;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use elysiactl::api::{Codec, Format};
 use elysiactl::error::{Kind, Result};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Rule, Store, When};
-use elysiactl::testing::commands::{Change, Comparison, Difference, End};
+use elysiactl::testing::compare::{Change, Comparison, Difference, End};
 use elysiactl::testing::format::Part;
 use serde_json::{Value, json};
 use support::compare::{diff, verify_live};

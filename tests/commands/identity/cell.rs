@@ -7,7 +7,7 @@ use elysiactl::api::{Connection, Unfinished};
 use elysiactl::error::Result;
 use elysiactl::job::JobId;
 use elysiactl::sandbox::{Activity, Dumped, Fault, Rule, Sandbox, Store, When};
-use elysiactl::testing::commands::{self, Session};
+use elysiactl::testing::session::Session;
 use support::{api, rest};
 
 use crate::identity::world::{Kind, NAME, OBJECTS, Situation, Verb, Way, World};
@@ -288,7 +288,7 @@ fn nth_creation(kind: Kind) -> u64 {
 }
 
 fn the_job(session: &Session) -> JobId {
-    let mut jobs = commands::list_jobs(&session.state).unwrap();
+    let mut jobs = elysiactl::testing::recorded::list_jobs(&session.state).unwrap();
     jobs.retain(|job| job.state.as_ref().is_ok_and(|state| !state.is_done));
     assert_eq!(jobs.len(), 1);
     jobs.remove(0).id

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use elysiactl::api::{Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::RequestInfo;
-use elysiactl::testing::commands::{self, Session};
+use elysiactl::testing::session::Session;
 use support::api;
 use support::rest;
 
@@ -32,7 +32,8 @@ async fn two_simultaneous_backups_run_once() {
         // It started after the other one had finished, and made its own backup.
         Ok(next) => assert_ne!(next.archive, won.archive),
     }
-    let jobs = commands::list_jobs(&world.session(Unfinished::Resume).state).unwrap();
+    let jobs =
+        elysiactl::testing::recorded::list_jobs(&world.session(Unfinished::Resume).state).unwrap();
     assert!(jobs.iter().all(|job| job.state.as_ref().unwrap().is_done));
     let hidden = std::fs::read_dir(world.path().join("out")).unwrap();
     let names: BTreeSet<String> = hidden
@@ -105,7 +106,9 @@ async fn a_second_run_exits_with_11_and_changes_nothing() {
     for verb in VERBS {
         let world = world_for(verb).await;
         let jobs = world.session(Unfinished::Resume).state;
-        let before = commands::list_jobs(&jobs).unwrap().len();
+        let before = elysiactl::testing::recorded::list_jobs(&jobs)
+            .unwrap()
+            .len();
         refused(&world, verb, |request| {
             let path = &request.path;
             match request.method.as_str() {
@@ -115,7 +118,9 @@ async fn a_second_run_exits_with_11_and_changes_nothing() {
         })
         .await;
         assert_eq!(
-            commands::list_jobs(&jobs).unwrap().len(),
+            elysiactl::testing::recorded::list_jobs(&jobs)
+                .unwrap()
+                .len(),
             before + 1,
             "{verb:?}"
         );
@@ -131,10 +136,17 @@ async fn a_second_run_exits_with_11_before_the_job_of_the_first_one_exists() {
         let world = world_for(verb).await;
         let jobs = world.session(Unfinished::Resume).state;
         let count = Arc::new(AtomicUsize::new(0));
-        let before = commands::list_jobs(&jobs).unwrap().len();
+        let before = elysiactl::testing::recorded::list_jobs(&jobs)
+            .unwrap()
+            .len();
         let counted = count.clone();
         world.here.on_request(move |request: &RequestInfo| {
-            if request.status.is_none() && commands::list_jobs(&jobs).unwrap().len() == before {
+            if request.status.is_none()
+                && elysiactl::testing::recorded::list_jobs(&jobs)
+                    .unwrap()
+                    .len()
+                    == before
+            {
                 counted.fetch_add(1, Ordering::SeqCst);
             }
         });

@@ -8,7 +8,7 @@ use elysiactl::api::{ClearInactive, ClearMethod, Connection, Inactive, Unfinishe
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, When, sample_definition,
 };
-use elysiactl::testing::commands::Session;
+use elysiactl::testing::session::Session;
 use serde_json::json;
 use support::{
     BackupRequest, ClearRequest, CopyRequest, RestoreRequest, backup_request, clear_request,

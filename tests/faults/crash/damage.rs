@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use elysiactl::api::{Codec, Format};
 use elysiactl::error::{Error, Kind};
 use elysiactl::sandbox::{Dumped, Sandbox};
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use elysiactl::testing::journal::StoreKind;
 use support::sandbox_with;
 

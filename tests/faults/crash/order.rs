@@ -52,7 +52,7 @@ fn watching(
     scene: &Scene,
     reporter: Arc<dyn Reporter>,
     watch: impl Fn(&[Entry]) + Send + Sync + 'static,
-) -> (elysiactl::testing::commands::Session, Arc<AtomicBool>) {
+) -> (elysiactl::testing::session::Session, Arc<AtomicBool>) {
     let mut session = scene.session(reporter);
     let is_closed = Arc::new(AtomicBool::new(false));
     let watch: Arc<Watch> = Arc::new(watch);

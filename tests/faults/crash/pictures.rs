@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use elysiactl::api::{Codec, Format, Outcome, Transport};
 use elysiactl::sandbox::{Dumped, ObjectFault, Sandbox, sample_id};
-use elysiactl::testing::commands::{list_jobs, verify};
+use elysiactl::testing::compare::verify;
 use elysiactl::testing::format::Digest;
 use elysiactl::testing::journal::StoreKind;
+use elysiactl::testing::recorded::list_jobs;
 use support::api::restore;
 use support::{sandbox_with, session};
 

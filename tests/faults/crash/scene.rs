@@ -12,8 +12,9 @@ use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::job::{Tally, Tuning};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Sandbox, Settings, Snapshot, Store};
-use elysiactl::testing::commands::{self, Session};
+use elysiactl::testing::commands;
 use elysiactl::testing::journal::{Listed, StateDir, StoreKind};
+use elysiactl::testing::session::Session;
 use support::api;
 use support::program::is_lasting;
 use support::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};
@@ -316,7 +317,7 @@ impl Scene {
     }
 
     pub fn jobs(&self) -> Vec<Listed> {
-        commands::list_jobs(&StateDir::open(&self.state()).unwrap()).unwrap()
+        elysiactl::testing::recorded::list_jobs(&StateDir::open(&self.state()).unwrap()).unwrap()
     }
 
     /// The folder of the only job.

@@ -10,7 +10,7 @@ use elysiactl::error::{Error, Kind, Result};
 use elysiactl::event::{Event, Reporter, Silent};
 use elysiactl::sandbox::{Sandbox, sample_id};
 use elysiactl::testing::archive::Archive;
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use elysiactl::testing::journal::StoreKind;
 use support::api::{backup, restore};
 use support::sandbox_with;

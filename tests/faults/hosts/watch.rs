@@ -6,7 +6,7 @@ use std::time::Duration;
 use elysiactl::api::Outcome;
 use elysiactl::error::{Kind, Result};
 use elysiactl::event::{Event, Reporter};
-use elysiactl::testing::commands::Session;
+use elysiactl::testing::session::Session;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use support::api::backup;

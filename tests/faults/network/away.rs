@@ -6,7 +6,7 @@ use elysiactl::api::{ClearMethod, Outcome, Unfinished};
 use elysiactl::error::{Kind, Result};
 use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{Activity, Fault, Settings, When, sample_definition};
-use elysiactl::testing::commands::{self, DiffRequest, End};
+use elysiactl::testing::compare::{DiffRequest, End};
 use serde_json::json;
 use support::{ClearRequest, Fixture, api, clear_request, post};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use elysiactl::api::{ClearMethod, Inactive, Outcome, Transport};
 use elysiactl::error::{Kind, Result};
 use elysiactl::sandbox::{Activity, Dumped, Sandbox, Settings, Store, sample_definition};
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{ClearRequest, Fixture, clear_request, post};

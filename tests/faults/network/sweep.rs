@@ -6,7 +6,7 @@ use std::path::Path;
 use elysiactl::api::Transport;
 use elysiactl::sandbox::{Fault, Rule, Sandbox, Store, When};
 use elysiactl::testing::archive::Archive;
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use support::api::{backup, restore};
 use support::{Fixture, status};
 

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use elysiactl::sandbox::{Activity, Dumped, Settings, Store, sample_definition};
 use elysiactl::testing::archive;
-use elysiactl::testing::commands::list_jobs;
 use elysiactl::testing::format::Digest;
 use elysiactl::testing::journal::StateDir;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::{Value, json};
 use support::program::{Ended, World};
 

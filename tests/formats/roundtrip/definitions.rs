@@ -4,7 +4,7 @@ use elysiactl::api::{Format, Outcome, Reshape};
 use elysiactl::error::{Error, Kind};
 use elysiactl::model::Definition;
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::{Value, json};
 use support::api::{backup, restore, resume_job};
 use support::{

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use elysiactl::sandbox::Sandbox;
-use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::{Value, json};
 use support::api::{backup, restore};
 use support::{backup_request, rest, restore_request, sandbox_with, session};

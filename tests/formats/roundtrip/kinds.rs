@@ -2,7 +2,7 @@
 
 use elysiactl::api::{Codec, Connection, Format, Transport};
 use elysiactl::sandbox::{Activity, Sandbox, Settings, sample_definition};
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use elysiactl::testing::weaviate::{Client, Role};
 use serde_json::{Value, json};
 use support::api::{backup, restore};

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use elysiactl::api::{Codec, Connection, Format};
 use elysiactl::model::{CollectionName, ObjectId};
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use elysiactl::testing::job::{Bounds, Cursor, Lane};
 use elysiactl::testing::model::{Key, Tenant};
 use elysiactl::testing::pipe::{Budget, Source};

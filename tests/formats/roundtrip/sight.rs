@@ -7,7 +7,8 @@ use elysiactl::model::CollectionName;
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, UsageLimits, When, sample_definition,
 };
-use elysiactl::testing::commands::{self, DiffRequest, End, Session};
+use elysiactl::testing::compare::{DiffRequest, End};
+use elysiactl::testing::session::Session;
 use serde_json::json;
 use support::api::{self, backup, restore};
 use support::compare::{diff, verify_live};
@@ -206,7 +207,7 @@ async fn a_restore_whose_key_may_not_create_tenants_leaves_nothing_behind() {
     let error = restore(&session, &back).await.unwrap_err();
     assert_eq!(error.kind(), Kind::TargetRefused, "{error}");
     assert_eq!(sandbox.store().collections(), [NAME]);
-    let unfinished = commands::list_jobs(&session.state).unwrap();
+    let unfinished = elysiactl::testing::recorded::list_jobs(&session.state).unwrap();
     assert!(
         unfinished
             .iter()

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Sandbox, Settings};
-use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::{Value, json};
 use support::api::{backup, restore, restore_declining_costs};
 use support::{backup_request, folder_and_session, post, restore_request, sandbox_with};

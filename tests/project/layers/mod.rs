@@ -7,40 +7,32 @@ mod circles;
 mod shape;
 mod source;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use source::{Source, Token};
 
-/// The modules with their layers, as in the table in `ARCHITECTURE.md`.
-const LAYERS: [(&str, u8); 24] = [
-    ("main", 8),
-    ("testing", 8),
-    ("cli", 7),
-    ("api", 6),
-    ("commands", 5),
-    ("sandbox", 5),
-    ("engine", 4),
-    ("archive", 4),
-    ("catalog", 4),
-    ("journal", 3),
-    ("weaviate", 3),
-    ("storage", 2),
-    ("format", 3),
-    ("pipe", 2),
-    ("event", 2),
-    ("job", 1),
-    ("retry", 1),
-    ("disk", 1),
-    ("proxy", 1),
-    ("model", 0),
-    ("error", 0),
-    ("count", 0),
-    ("printed", 0),
-    ("sync", 0),
-];
+/// The modules with their layers, from the table in `ARCHITECTURE.md`.
+static LAYERS: LazyLock<BTreeMap<&str, u8>> = LazyLock::new(|| {
+    let mut layers = BTreeMap::new();
+    for line in include_str!("../../../ARCHITECTURE.md").lines() {
+        let cells: Vec<&str> = line.split('|').map(str::trim).collect();
+        if let ["", layer, modules, ..] = cells[..]
+            && let Ok(layer) = layer.parse()
+        {
+            layers.extend(
+                modules
+                    .split(", ")
+                    .map(|name| (name.trim_matches('`'), layer)),
+            );
+        }
+    }
+    layers
+});
 
-/// Exceptions within one layer: the demo starts a sandbox, and an invalid name is an error.
-const SIDEWAYS: [(&str, &str); 2] = [("commands", "sandbox"), ("model", "error")];
+/// The exception within one layer: an invalid name is an error.
+const SIDEWAYS: (&str, &str) = ("model", "error");
 
 /// Crates, each with the only place where it may be used.
 const AT_HOME: [(&str, &str); 5] = [
@@ -52,13 +44,6 @@ const AT_HOME: [(&str, &str); 5] = [
 ];
 
 const PRINTS: [&str; 5] = ["println", "eprintln", "print", "eprint", "dbg"];
-
-fn layer(module: &str) -> Option<u8> {
-    LAYERS
-        .iter()
-        .find(|(name, _)| *name == module)
-        .map(|(_, layer)| *layer)
-}
 
 /// The violations in one file, one line each; `path` is relative to `src`.
 fn violations(path: &str, text: &str) -> Vec<String> {
@@ -90,14 +75,10 @@ fn violations(path: &str, text: &str) -> Vec<String> {
 }
 
 fn climbs(from: &str, to: &str) -> Option<String> {
-    if from == "lib"
-        || (from, to) == ("main", "run")
-        || from == to
-        || SIDEWAYS.contains(&(from, to))
-    {
+    if from == "lib" || (from, to) == ("main", "run") || from == to || (from, to) == SIDEWAYS {
         return None;
     }
-    match (layer(from), layer(to)) {
+    match (LAYERS.get(from), LAYERS.get(to)) {
         (None, _) => Some(format!("{from} is in no layer")),
         (_, None) => Some(format!("{to} is in no layer")),
         (Some(here), Some(there)) if here > there => None,
@@ -174,6 +155,8 @@ fn every_import_from_a_higher_layer_is_found() {
         ("pipe.rs", "use crate::event::Event;"),
         ("error.rs", "use crate::model::Key;"),
         ("job/mod.rs", "pub use crate::engine::Stop;"),
+        ("live/mod.rs", "use crate::receiver::Receiver;"),
+        ("receiver/mod.rs", "use crate::commands::request::Request;"),
         ("attic.rs", "use crate::model::Key;"),
         ("commands/backup.rs", "use crate::attic::Key;"),
         (

@@ -5,16 +5,7 @@ use crate::layers::product;
 use crate::layers::source::Source;
 
 /// The modules of `commands`, from the bottom.
-const COMMANDS: [&str; 21] = [
-    "recorded",
-    "session",
-    "listing",
-    "live",
-    "earlier",
-    "proof",
-    "inventory",
-    "compare",
-    "receiver",
+const COMMANDS: [&str; 12] = [
     "request",
     "access",
     "driver",
@@ -126,7 +117,7 @@ fn each_rule_finds_its_violations() {
         let files = [user, file(&format!("commands/{to}.rs"), "")].concat();
         climbing_commands(&Imports::of(&sources(&files))).len()
     };
-    assert_eq!(climbs("driver", "live"), 0);
-    assert_eq!(climbs("live", "driver"), 1);
-    assert_eq!(climbs("attic", "live"), 1);
+    assert_eq!(climbs("driver", "request"), 0);
+    assert_eq!(climbs("request", "driver"), 1);
+    assert_eq!(climbs("attic", "request"), 1);
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use elysiactl::api::Connection;
 use elysiactl::sandbox::Store;
-use elysiactl::testing::commands::list_jobs;
 use elysiactl::testing::journal::{State, StateDir};
+use elysiactl::testing::recorded::list_jobs;
 use support::program::{Ended, World, start};
 
 use super::clone::ServerClone;

@@ -7,7 +7,7 @@ use elysiactl::api::{
     BackupOptions, ClearOptions, Connection, CopyOptions, Error, JobId, Kind, Limits, Outcome,
     Outcomes, Plan, Request, RestoreOptions, Result, Risk, Runner,
 };
-use elysiactl::testing::commands::Session;
+use elysiactl::testing::session::Session;
 
 use crate::requests::{BackupRequest, ClearRequest, CopyRequest, RestoreRequest};
 

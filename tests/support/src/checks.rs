@@ -4,7 +4,7 @@ use std::path::Path;
 
 use elysiactl::api::Outcome;
 use elysiactl::sandbox::Store;
-use elysiactl::testing::commands::verify;
+use elysiactl::testing::compare::verify;
 use uuid::Uuid;
 
 use crate::api::restore;

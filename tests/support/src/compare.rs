@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use elysiactl::error::Result;
-use elysiactl::testing::commands::{self, Comparison, DiffRequest, End, Session};
+use elysiactl::testing::compare::{Comparison, DiffRequest, End};
+use elysiactl::testing::session::Session;
 use elysiactl::testing::weaviate::Replicas;
 
 /// Compares two collections or archives.
 pub async fn diff(session: &Session, request: &DiffRequest) -> Result<Comparison> {
-    commands::diff(session, request, [&Replicas::default(); 2]).await
+    elysiactl::testing::compare::diff(session, request, [&Replicas::default(); 2]).await
 }
 
 /// Compares an archive with a live collection, and lists at most `limit` differences.
@@ -25,5 +26,5 @@ pub async fn verify_live(
         limit,
         skip_inactive,
     };
-    commands::verify_live(session, &request, &Replicas::default()).await
+    elysiactl::testing::compare::verify_live(session, &request, &Replicas::default()).await
 }

@@ -9,8 +9,8 @@ use elysiactl::error::Result;
 use elysiactl::sandbox::{
     Activity, Fault, Rule, Sandbox, Settings, Store, When, sample_definition,
 };
-use elysiactl::testing::commands::Session;
 use elysiactl::testing::journal::StoreKind;
+use elysiactl::testing::session::Session;
 use serde_json::json;
 
 use crate::api::{backup, clear, restore};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use elysiactl::api::{Stop, Unfinished};
 use elysiactl::event::{Reporter, Silent};
 use elysiactl::job::Tuning;
-use elysiactl::testing::commands::Session;
 use elysiactl::testing::journal::{StateDir, StoreKind};
 use elysiactl::testing::retry::Policy;
+use elysiactl::testing::session::Session;
 
 /// Retries after microseconds, for up to 20 seconds.
 pub fn fast_retries() -> Policy {

@@ -1,5 +1,5 @@
 //! `backups prune` and `backups rm`: show which archives would be deleted, ask, delete them and print the result.
-//! `commands/inventory` decides which archives may go.
+//! `inventory` decides which archives may go.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -12,14 +12,14 @@ use crate::cli::flags::retention_time;
 use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::{CommandContext, CommandOutcome, DEFAULT_GRACE_PERIOD};
-use crate::commands::{
-    self, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope, Session, Verdict, format_to_minute,
-    run_on_blocking_thread,
-};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::inventory::{
+    self, Fate, PrunePlan, PruneRequest, PrunedArchives, Scope, Verdict, format_to_minute,
+};
 use crate::journal::StateDir;
+use crate::session::{Session, run_on_blocking_thread};
 
 /// The maximum number of archives that a question names.
 const MAX_ARCHIVES_IN_PROMPT: usize = 20;
@@ -79,7 +79,7 @@ pub(super) async fn remove(run: &CommandContext, args: &BackupsRmArgs) -> Result
     let asked = request.clone();
     let id = args.id.clone();
     let plan = run_on_blocking_thread(move || {
-        commands::plan_single_archive_removal(&own, &asked, &id, Timestamp::now())
+        inventory::plan_single_archive_removal(&own, &asked, &id, Timestamp::now())
     })
     .await?;
     if args.deletion.dry_run {
@@ -129,7 +129,7 @@ async fn accept_losses(run: &CommandContext, args: &BackupsPruneArgs) -> Result<
         "may"
     };
     for file in
-        run_on_blocking_thread(move || commands::accept_losses(&session, &from, &wanted)).await?
+        run_on_blocking_thread(move || inventory::accept_losses(&session, &from, &wanted)).await?
     {
         run.screen
             .note(&format!("later prunes {verb} delete `{file}`"));
@@ -145,9 +145,9 @@ async fn plan_deletion(
     let session = session.clone();
     let request = request.clone();
     let plan = if retire {
-        commands::plan_deleted_collections_prune
+        inventory::plan_deleted_collections_prune
     } else {
-        commands::plan_prune
+        inventory::plan_prune
     };
     run_on_blocking_thread(move || plan(&session, &request, Timestamp::now())).await
 }
@@ -158,7 +158,7 @@ async fn delete_planned(
     plan: PrunePlan,
 ) -> Result<PrunedArchives> {
     let session = session.clone();
-    run_on_blocking_thread(move || commands::prune(&session, &request, &plan, Timestamp::now()))
+    run_on_blocking_thread(move || inventory::prune(&session, &request, &plan, Timestamp::now()))
         .await
 }
 

@@ -10,9 +10,10 @@ use crate::cli::numbers;
 use crate::cli::render::narrow_table::{NarrowTableLayout, uniform_columns};
 use crate::cli::run::drill::RecentDrillRequirement;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, CheckedScope, Freshness, run_on_blocking_thread};
 use crate::error::{Error, Kind, Result};
+use crate::inventory::{self, CheckedScope, Freshness};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::session::run_on_blocking_thread;
 
 pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
@@ -27,7 +28,7 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
         own_server: run.from_profile.server.clone(),
         exclude,
     };
-    let check = move || commands::check_fresh(&session, &from, &scope, age, now);
+    let check = move || inventory::check_fresh(&session, &from, &scope, age, now);
     let found = run_on_blocking_thread(check).await?;
 
     let row = |it| {

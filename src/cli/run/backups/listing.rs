@@ -14,11 +14,12 @@ use crate::cli::numbers;
 use crate::cli::render::render_table;
 use crate::cli::run::drill::{self, DrillHistory};
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, Archived, Listing, Scope, Session, run_on_blocking_thread};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::{Plan, Silent};
+use crate::inventory::{self, Archived, Listing, Scope};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
+use crate::session::{Session, run_on_blocking_thread};
 
 pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<CommandOutcome> {
     let session = run.read_only_session()?;
@@ -111,17 +112,17 @@ pub(super) async fn list(run: &CommandContext, args: &BackupsLsArgs) -> Result<C
 
 /// Lists the archives in `scope`, whose names may be aliases.
 fn list_by_name_or_alias(mut session: Session, from: &Path, mut scope: Scope) -> Result<Listing> {
-    let error = match commands::list_archives(&session, from, &scope) {
+    let error = match inventory::list_archives(&session, from, &scope) {
         Err(error) if error.kind() == Kind::NotFound && !scope.collections.is_empty() => error,
         listing => return listing,
     };
     // The first listing has printed the warnings.
     session.reporter = Arc::new(Silent);
-    match commands::resolve_archived_aliases(&session, from, &scope.collections) {
+    match inventory::resolve_archived_aliases(&session, from, &scope.collections) {
         Ok(names) if names != scope.collections => scope.collections = names,
         _ => return Err(error),
     }
-    commands::list_archives(&session, from, &scope)
+    inventory::list_archives(&session, from, &scope)
 }
 
 /// Like [`contents_label`], but describes the whole restore point, and adds the features of the archive.
@@ -174,8 +175,8 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
     let path = by_path.as_ref().map(|(folder, name)| folder.join(name));
     let (from, id) = by_path.unwrap_or((destination(&args.from)?, args.id.clone()));
     let found = run_on_blocking_thread(move || {
-        let (archived, path) = commands::show_archive(&session, &from, &id)?;
-        Ok((commands::read_archive_details(&path)?, archived, path))
+        let (archived, path) = inventory::show_archive(&session, &from, &id)?;
+        Ok((inventory::read_archive_details(&path)?, archived, path))
     });
     let (details, archived, path) = found.await.map_err(|error| match path {
         Some(path) if error.kind() == Kind::NotFound && path.exists() => {
@@ -256,7 +257,7 @@ pub(super) async fn show(run: &CommandContext, args: &BackupsShowArgs) -> Result
 async fn add_aliases_and_tenants(run: &CommandContext, path: &Path, plan: &mut Plan) {
     let path = path.to_owned();
     let found =
-        match run_on_blocking_thread(move || commands::read_aliases_and_tenants(&path)).await {
+        match run_on_blocking_thread(move || inventory::read_aliases_and_tenants(&path)).await {
             Ok(found) => found,
             Err(error) => {
                 run.screen

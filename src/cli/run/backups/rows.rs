@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::catalog::is_differential_archive_name;
 use crate::cli::numbers;
-use crate::commands::Archived;
 use crate::count::grouped;
+use crate::inventory::Archived;
 
 pub(super) const HEADING: [&str; 7] = [
     "id",

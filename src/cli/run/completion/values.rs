@@ -14,9 +14,9 @@ use super::super::connect;
 use crate::catalog::{self, Entry};
 use crate::cli::flags::{self, CommandLine, Environment, GlobalConnectionFlags};
 use crate::commands;
-use crate::commands::recorded::JobList;
 use crate::count::counted;
 use crate::journal::StateDir;
+use crate::recorded::JobList;
 use crate::storage::{self, Destination};
 use crate::weaviate::{Client, Role};
 

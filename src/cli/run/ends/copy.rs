@@ -10,9 +10,10 @@ use crate::cli::run::ends::{SecondSideSettings, SideConnector};
 use crate::cli::run::request::Connections;
 use crate::cli::run::restore::requested_definition_changes;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{BlockWrites, Reshape, show_collection};
+use crate::commands::{BlockWrites, show_collection};
 use crate::error::Result;
 use crate::printed;
+use crate::receiver::Reshape;
 
 pub(in crate::cli::run) async fn run(
     run: &CommandContext,

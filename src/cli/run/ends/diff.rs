@@ -16,14 +16,14 @@ use crate::cli::run::archives::hint_for_latest_without_from;
 use crate::cli::run::connect::override_node_addresses;
 use crate::cli::run::ends::{SecondSideSettings, SideArgument, SideConnector};
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::run_on_blocking_thread;
-use crate::commands::{
-    self, AccessDifferences, Comparison, DiffRequest, Difference, End, OlderCopy,
-};
+use crate::commands::AccessDifferences;
+use crate::compare::diff::{Comparison, DiffRequest, Difference, End, EndTally};
 use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::format::Part;
+use crate::inventory::{self, OlderCopy};
 use crate::retry::Policy;
+use crate::session::run_on_blocking_thread;
 
 pub(in crate::cli::run) async fn diff(
     run: &CommandContext,
@@ -84,7 +84,7 @@ async fn compare(run: &CommandContext, args: &DiffArgs) -> Result<CommandOutcome
     } else {
         None
     };
-    let mut found = commands::diff(&session, &request, [&first, &second]).await?;
+    let mut found = crate::compare::diff::diff(&session, &request, [&first, &second]).await?;
     if let Some(access) = access {
         access.add_to_comparison(&mut found, request.limit);
     }
@@ -140,7 +140,7 @@ pub(in crate::cli::run) async fn verify_live(
     };
     let replicas = run.replicas_of_profile(&name, &request.two, &TargetArgs::default())?;
     let replicas = args.replicas.applied_over(replicas)?;
-    let found = commands::verify_live(&session, &request, &replicas).await?;
+    let found = crate::compare::diff::verify_live(&session, &request, &replicas).await?;
     run.show_comparison(&found)
 }
 
@@ -205,7 +205,7 @@ async fn resolve_side_argument(
         let from = destination(from)?;
         let exactly = word.to_owned();
         let found = run_on_blocking_thread(move || {
-            commands::find_exactly_with_stand_ins(&session, &from, &exactly)
+            inventory::find_exactly_with_stand_ins(&session, &from, &exactly)
         });
         if let (Some(path), stand_ins) = found.await? {
             lost.extend(stand_ins.older_copies.into_values());
@@ -341,7 +341,7 @@ fn summary_fields(found: &Comparison, code: u8) -> Vec<(String, String)> {
 
 fn totals_as_json(found: &Comparison, code: u8) -> Value {
     let counts = &found.counts;
-    let end = |end: &commands::EndTally| json!({"title": end.title, "objects": end.objects, "digest": end.digest.to_string()});
+    let end = |end: &EndTally| json!({"title": end.title, "objects": end.objects, "digest": end.digest.to_string()});
     json!({
         "a": end(&found.one), "b": end(&found.two), "verdict": verdict_label(code),
         "is_identical": code == 0, "differences": counts.differences(), "differences_shown": found.shown.len(),

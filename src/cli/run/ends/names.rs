@@ -6,9 +6,9 @@ use crate::cli::flags::copy::CopyArgs;
 use crate::cli::run::ends::SideArgument;
 use crate::cli::run::several::choose_collections;
 use crate::cli::usage::usage_error_nothing_changed;
-use crate::commands::Session;
 use crate::error::{Error, Kind, Result};
 use crate::model::{CollectionName, Selector};
+use crate::session::Session;
 use crate::weaviate::Connection;
 
 /// The names of one collection of a copy: on the source, on the target, and of the alias to switch.

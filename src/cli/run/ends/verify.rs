@@ -9,11 +9,13 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::compare::VerifyArgs;
 use crate::cli::flags::restore::is_latest;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::{self, OlderCopy, Outcome, StandIns};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
+use crate::inventory::{OlderCopy, StandIns};
 use crate::printed::{PrintedCommand, Verb};
+use crate::session::Outcome;
+use crate::{inventory, session};
 
 pub(in crate::cli::run) async fn verify(
     run: &CommandContext,
@@ -57,7 +59,7 @@ async fn verify_newest(
     let session = run.session_for_archive_selection()?;
     let from = destination(from)?;
     let newest =
-        commands::run_on_blocking_thread(move || commands::find_newest_archives(&session, &from))
+        session::run_on_blocking_thread(move || inventory::find_newest_archives(&session, &from))
             .await?;
     let mut all = Outcomes::default();
     for (collection, error) in newest.failures {
@@ -73,12 +75,11 @@ async fn without_pruned_archives(run: &CommandContext, files: Vec<String>) -> Re
     if files.len() < 2 {
         return Ok(files);
     }
-    let (pruned, others): (Vec<String>, Vec<String>) =
-        commands::run_on_blocking_thread(move || {
-            let is_pruned = |file: &String| commands::is_pruned_archive(Path::new(file));
-            Ok(files.into_iter().partition(is_pruned))
-        })
-        .await?;
+    let (pruned, others): (Vec<String>, Vec<String>) = session::run_on_blocking_thread(move || {
+        let is_pruned = |file: &String| inventory::is_pruned_archive(Path::new(file));
+        Ok(files.into_iter().partition(is_pruned))
+    })
+    .await?;
     if others.is_empty() {
         return Ok(pruned);
     }
@@ -108,8 +109,8 @@ async fn explain_failed_search(
     let names = Vec::from_iter(names.map(str::to_owned));
     let session = run.session_for_archive_selection()?;
     let from = destination(from)?;
-    commands::run_on_blocking_thread(move || {
-        Ok(commands::as_loss_of_last_archive(
+    session::run_on_blocking_thread(move || {
+        Ok(inventory::as_loss_of_last_archive(
             &session, &from, &names, error,
         ))
     })
@@ -154,7 +155,7 @@ fn lost_newest_archive_error(older: &OlderCopy, path: &str) -> Error {
 async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Result<ExitCode> {
     let path = Path::new(file);
     if args.reseal {
-        let sealed = commands::reseal(path).await?;
+        let sealed = crate::compare::verify::archive::reseal(path).await?;
         run.screen.note(&format!(
             "new checksums are written for {}",
             counted(sealed.object_count, "object")
@@ -162,14 +163,14 @@ async fn verify_one(run: &CommandContext, args: &VerifyArgs, file: &str) -> Resu
     }
 
     let salvaged = match &args.salvage {
-        Some(folder) => Some(commands::salvage(path, folder).await?),
+        Some(folder) => Some(crate::compare::verify::archive::salvage(path, folder).await?),
         None => None,
     };
     let path = salvaged
         .as_ref()
         .map_or(path, |salvaged| salvaged.path.as_path());
 
-    let verdict = commands::verify(path)?;
+    let verdict = crate::compare::verify::archive::verify(path)?;
     for warning in &verdict.warnings {
         run.screen.warn(warning);
     }

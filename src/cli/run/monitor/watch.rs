@@ -15,7 +15,6 @@ use crate::cli::listeners::{RunState, build_status_body, load_of, progress_of};
 use crate::cli::render::clean;
 use crate::cli::report::account;
 use crate::commands;
-use crate::commands::recorded::{RecordedJob, named};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Load, Notice};
@@ -23,6 +22,7 @@ use crate::job::{JobId, Tally};
 use crate::journal::history::{AttemptEnd, AttemptRecord, History, MOVING};
 use crate::journal::{Holder, Listed, State, StateDir};
 use crate::printed;
+use crate::recorded::{RecordedJob, named};
 
 /// The time between two reads of the state of the watched job.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -58,7 +58,7 @@ pub(in crate::cli::run) async fn watch(
     let jobs = run.read_only_state_dir()?;
     reload_partition_progress(&jobs, None)?;
     let id = match args.id.as_ref().or(args.run_id.as_ref()) {
-        Some(id) => commands::find_job(&jobs, id)?,
+        Some(id) => crate::recorded::named::find_job(&jobs, id)?,
         None => only_running_job(&jobs)?,
     };
     let mut view = JobProgressView::new(run);

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use crate::archive::Archive;
 use crate::commands::backup::facts::{BackupFacts, IdDifferences};
 use crate::commands::backup::job::Backup;
-use crate::commands::compare::diff::{Change, DELETED_SINCE, LackingPart, SinceBackup};
-use crate::commands::listing::key_merge::{KeyMerge, KeyStream, KeysAfter, Pair};
-use crate::commands::listing::keys::Keys;
-use crate::commands::listing::reconcile;
-use crate::commands::live::progress::ListedObjects;
+use crate::compare::diff::{Change, DELETED_SINCE, LackingPart, SinceBackup};
 use crate::error::{Error, Result};
 use crate::job::{Bounds, Job};
 use crate::journal::{KeyWalk, StageProgress};
+use crate::listing::key_merge::{KeyMerge, KeyStream, KeysAfter, Pair};
+use crate::listing::keys::Keys;
+use crate::listing::reconcile;
+use crate::live::progress::ListedObjects;
 use crate::model::{Key, Tenant, Times};
 
 /// The findings of comparing the archive's ids with those of the collection, for one range of keys or for all keys.

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::DifferentialCounts;
 use crate::archive::{IndexWriter, ObjectIndexEntry, SortedIndexEntries};
-use crate::commands::live::progress::ListedObjects;
 use crate::error::Result;
 use crate::journal::{KeyWalk, StageProgress};
+use crate::live::progress::ListedObjects;
 use crate::model::Key;
 
 /// What the comparison with the base has found in the keys of one step.

@@ -19,13 +19,13 @@ use crate::archive::{Base, DifferentialListKind, ObjectIndexEntry};
 use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
 use crate::commands::backup::versions::{LiveVersion, hash_objects};
-use crate::commands::listing::key_merge::{KeyMerge, Pair};
 use crate::count::{counted, grouped};
 use crate::error::{Kind, Result};
 use crate::event::Event;
 use crate::format::Shape;
 use crate::job::Job;
 use crate::journal::StageProgress;
+use crate::listing::key_merge::{KeyMerge, Pair};
 use crate::model::{Definition, Key};
 use crate::pipe::StrayStamps;
 

@@ -2,11 +2,11 @@
 
 use super::warrants_full_backup;
 use crate::commands::backup::{BackupOperation, BackupPlan};
-use crate::commands::listing::key_merge::{KeyMerge, Pair};
-use crate::commands::listing::keys::Keys;
-use crate::commands::live::handle::Fields;
 use crate::error::Result;
 use crate::event::Plan;
+use crate::listing::key_merge::{KeyMerge, Pair};
+use crate::listing::keys::Keys;
+use crate::live::handle::Fields;
 
 /// For the dry run of a differential: adds the changes since the base to the plan. Returns the number of objects to
 /// store; `None` if the backup would be a full one.

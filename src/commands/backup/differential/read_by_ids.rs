@@ -3,9 +3,9 @@
 use crate::archive::{DifferentialListKind, Index};
 use crate::commands::backup::base_and_keys::archive_workspace_of_job;
 use crate::commands::backup::job::Backup;
-use crate::commands::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
+use crate::live::tenants::activation::{ActivatingSource, CollectionBackedSource};
 use crate::model::{Key, Tenant};
 use crate::pipe::{Budget, Page, Reject, Source};
 use crate::weaviate::CollectionSource;

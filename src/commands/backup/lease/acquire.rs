@@ -17,14 +17,14 @@ use crate::commands::backup::lease::lease_file::{
 use crate::commands::backup::{
     Session, complete_killed_backup_records, only_copy, source_fingerprint,
 };
-use crate::commands::inventory::listing::map_on_threads;
-use crate::commands::live::source::InspectedSource;
-use crate::commands::recorded::unfinished;
 use crate::error::{Error, Kind, Result};
+use crate::inventory::listing::map_on_threads;
 use crate::job::JobId;
 use crate::journal::Listed;
+use crate::live::source::InspectedSource;
 use crate::model::CollectionName;
 use crate::printed::{self, Flag};
+use crate::recorded::unfinished;
 use crate::storage::{Staging, Storage};
 
 /// How many times the lease file of another process is read during one lease timeout, to see whether it changes.

@@ -9,10 +9,10 @@ use super::lease_file::LeaseContent;
 use crate::archive::short_name;
 use crate::catalog;
 use crate::commands::backup::lease::acquire::LeaseRequest;
-use crate::commands::inventory::listing::map_on_threads;
-use crate::commands::inventory::salvage_advice;
-use crate::commands::recorded::unfinished;
 use crate::error::Result;
+use crate::inventory::listing::map_on_threads;
+use crate::inventory::salvage_advice;
+use crate::recorded::unfinished;
 use crate::storage::Staging;
 
 impl LeaseRequest<'_> {

@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::creator::{Creator, SchemaMatch};
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation};
-use crate::commands::live::obligations::definition::SavedSchema;
-use crate::commands::live::tenants::change;
-use crate::commands::proof::BegunDeletion;
 use crate::error::{Error, Result};
+use crate::live::obligations::definition::SavedSchema;
+use crate::live::tenants::change;
 use crate::model::{CollectionName, Definition, set_member};
+use crate::proof::BegunDeletion;
 use crate::weaviate::{Client, Collection, Incarnation, TenantState, definitions_match};
 
 /// The number of parallel requests that try to create the collection while it is being deleted. Over a slow connection,

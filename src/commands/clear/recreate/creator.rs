@@ -6,13 +6,11 @@ use std::sync::atomic::Ordering;
 
 use crate::commands::clear::compression::requests_to_recreate_collection;
 use crate::commands::clear::recreate::{CREATED, DELETED, Recreation, must_recreate_collection};
-use crate::commands::live::identity::{
-    CollectionAge, IdentityDoubt, IsSameCollection, compare_age_with_job,
-};
-use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
-use crate::commands::recorded::RecordedJob;
 use crate::error::Result;
+use crate::live::identity::{CollectionAge, IdentityDoubt, IsSameCollection, compare_age_with_job};
+use crate::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::model::{Definition, Tenant};
+use crate::recorded::RecordedJob;
 use crate::weaviate::{Incarnation, TenantStatus, definitions_match};
 
 /// Who created the collection that now has the name of the one to clear.

@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 
 use super::{ConfirmedDeletion, Recreation, must_recreate_collection};
-use crate::commands::proof::{BegunDeletion, Deletion, SafetyProof};
-use crate::commands::recorded::notes::UNCOUNTED_DELETION;
 use crate::error::{Error, Kind, Result};
+use crate::proof::{BegunDeletion, Deletion, SafetyProof};
+use crate::recorded::notes::UNCOUNTED_DELETION;
 
 impl Recreation {
     fn confirmed(&self) -> Result<&ConfirmedDeletion> {

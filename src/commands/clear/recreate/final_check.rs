@@ -4,9 +4,9 @@ use std::collections::{HashMap, HashSet};
 
 use crate::commands::clear::changed_since_plan_error;
 use crate::commands::clear::recreate::Recreation;
-use crate::commands::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Result};
+use crate::live::obligations::definition::{SavedSchema, active_tenants_among};
 use crate::model::Tenant;
 
 impl Recreation {

@@ -13,19 +13,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::clear::archived_copy::ArchivedCopy;
-use crate::commands::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, identify_existing_collection,
-};
-use crate::commands::live::obligations::blocked_writes;
-use crate::commands::live::obligations::definition::SavedSchema;
-use crate::commands::recorded::notes::DELETED;
-use crate::commands::session::Session;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, Note, Obligation};
+use crate::live::identity::{
+    IdentityDoubt, IdentityMarks, IsSameCollection, identify_existing_collection,
+};
+use crate::live::obligations::blocked_writes;
+use crate::live::obligations::definition::SavedSchema;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed;
+use crate::recorded::notes::DELETED;
 use crate::retry::Policy;
+use crate::session::Session;
 use crate::sync::erased;
 use crate::weaviate::{Client, Collection, TenantState, TenantStatus};
 pub(super) use creation::create_collection_from_schema;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use crate::commands::copy::changes::{ALTERED, Comparison};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
-use crate::commands::receiver::{IncompleteObjects, write_page_with_retries};
 use crate::error::Result;
 use crate::job::Cursor;
 use crate::model::Key;
 use crate::pipe::{Nothing, Page, Reject};
+use crate::receiver::{IncompleteObjects, write_page_with_retries};
 use crate::weaviate::{
     CollectionEraser, CollectionSink, ObjectChangeKind, ReferenceSink, is_inactive_tenant_message,
 };

@@ -21,16 +21,16 @@ use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::commands::copy::migration::late_writes::{self, Coverage};
 use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
-use crate::commands::live::obligations::block_limit::{
-    BlockLimit, NOT_SWITCHED, block_time_limit_error, format_in_whole_millis,
-};
-use crate::commands::live::obligations::blocked_writes::{WriteBlock, is_write_block};
-use crate::commands::live::obligations::{self, drain};
-use crate::commands::live::server::ServerHandle;
-use crate::commands::proof::ReadyForSwitch;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Member, Verdict};
 use crate::journal::{Note, Obligation};
+use crate::live::obligations::block_limit::{
+    BlockLimit, NOT_SWITCHED, block_time_limit_error, format_in_whole_millis,
+};
+use crate::live::obligations::blocked_writes::{WriteBlock, is_write_block};
+use crate::live::obligations::{self, drain};
+use crate::live::server::ServerHandle;
+use crate::proof::ReadyForSwitch;
 use crate::retry::Policy;
 use crate::sync::erased;
 use crate::weaviate::version_numbers;

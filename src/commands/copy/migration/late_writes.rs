@@ -17,10 +17,10 @@ use crate::commands::copy::job_settings::switches_aliases;
 use crate::commands::copy::migration::catch_up::CatchUp;
 use crate::commands::copy::tenant_watch::LOOK_INTERVAL;
 use crate::commands::copy::tenants::SourceTenants;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{Note, Obligation};
+use crate::live::tenants::TENANTS_PER_WINDOW;
 use crate::model::Tenant;
 use crate::sync::erased;
 

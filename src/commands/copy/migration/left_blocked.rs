@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::commands::live::obligations::blocked_writes::is_write_block;
-use crate::commands::live::obligations::{self};
-use crate::commands::session::Session;
 use crate::error::Result;
 use crate::journal::{JobFolder, Note};
+use crate::live::obligations;
+use crate::live::obligations::blocked_writes::is_write_block;
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The note with the start of the blocked time that is not in [`TOTAL`] yet, in Unix milliseconds by this machine's

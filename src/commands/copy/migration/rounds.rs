@@ -6,10 +6,10 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::MemberFacts;
 use crate::commands::copy::inactive_tenants::MAX_TENANT_ROUNDS;
 use crate::commands::copy::migration::catch_up::CatchUp;
-use crate::commands::receiver::Supplier;
 use crate::engine::RateLimiter;
 use crate::error::Result;
 use crate::job::Job;
+use crate::receiver::Supplier;
 use crate::sync::erased;
 
 /// The number of changes in a round at or below which the catch-up ends, because the next round would find about as

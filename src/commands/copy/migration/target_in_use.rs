@@ -14,18 +14,18 @@ use jiff::Timestamp;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::first_entry_or_error;
-use crate::commands::earlier::Earlier;
-use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::keys::Keys;
-use crate::commands::live::handle::Fields;
-use crate::commands::live::indexes::{has_nudges_to_undo, read_recorded_doubts, undo_nudges};
-use crate::commands::receiver::Target;
-use crate::commands::recorded::notes::CATCH_UP;
-use crate::commands::session::Session;
 use crate::count::counted;
+use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{JobFolder, Note, State};
+use crate::listing::key_merge::KeyStream;
+use crate::listing::keys::Keys;
+use crate::live::handle::Fields;
+use crate::live::indexes::{has_nudges_to_undo, read_recorded_doubts, undo_nudges};
 use crate::printed;
+use crate::receiver::Target;
+use crate::recorded::notes::CATCH_UP;
+use crate::session::Session;
 use crate::weaviate::{Client, Collection};
 
 /// When the job was last running, by the target's clock, in Unix milliseconds.

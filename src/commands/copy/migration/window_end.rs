@@ -7,9 +7,9 @@
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::job_settings::recorded_write_block_settings;
 use crate::commands::copy::migration::left_blocked;
-use crate::commands::live::tenants::temporary_activation::tenants_to_deactivate;
-use crate::commands::session::OperationFuture;
 use crate::error::Result;
+use crate::live::tenants::temporary_activation::tenants_to_deactivate;
+use crate::session::OperationFuture;
 
 impl CollectionCopy<'_> {
     /// Runs `end`, which looks for writes to the tenants of a `window` and deactivates them. With `--block-writes`, those

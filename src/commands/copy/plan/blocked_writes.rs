@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::live::assurance::check_completeness_provable;
-use crate::commands::live::handle::Fields;
-use crate::commands::session::Session;
-use crate::commands::session::estimate::{
-    add_write_block_estimate, check_write_block_limit, estimate_read_time,
-};
 use crate::error::Result;
 use crate::event::Plan;
+use crate::live::assurance::check_completeness_provable;
+use crate::live::handle::Fields;
+use crate::session::Session;
+use crate::session::estimate::{
+    add_write_block_estimate, check_write_block_limit, estimate_read_time,
+};
 
 /// The estimated time to block one shard and to release it, given that several are changed in parallel.
 const PER_SHARD: Duration = Duration::from_millis(2);

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::receiver::{
-    TimeToLiveRule, VectorComputation, VectorModelChange, vector_names, vectors_missing_in_source,
-};
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::Result;
 use crate::model::is_same_setting;
+use crate::receiver::{
+    TimeToLiveRule, VectorComputation, VectorModelChange, vector_names, vectors_missing_in_source,
+};
+use crate::session::Session;
 
 impl CollectionPlan {
     /// Chooses the vectors that are not copied: those that only the target has, and with `--revectorize` those of an

@@ -6,14 +6,14 @@ use crate::commands::copy::changes::Changes;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::{build_displayed_plan, build_displayed_plan_with_counts};
 use crate::commands::copy::sync;
-use crate::commands::earlier::Earlier;
-use crate::commands::live::source::add_aliases_to_plan;
-use crate::commands::receiver::{ConflictCounts, TargetPlan};
-use crate::commands::session::Session;
-use crate::commands::session::estimate::{self, RequestCost, SAMPLED_TENANTS, UNCOMPRESSED_JSON};
+use crate::earlier::Earlier;
 use crate::error::Result;
+use crate::live::source::add_aliases_to_plan;
 use crate::model::{Definition, Tenant};
 use crate::pipe::Sink;
+use crate::receiver::{ConflictCounts, TargetPlan};
+use crate::session::Session;
+use crate::session::estimate::{self, RequestCost, SAMPLED_TENANTS, UNCOMPRESSED_JSON};
 use crate::weaviate::{Collection, CollectionSink};
 
 /// Runs `--dry-run` for one collection of a copy: makes the checks of the real run, and shows the plan with counts and

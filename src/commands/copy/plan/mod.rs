@@ -6,11 +6,11 @@ pub(super) mod dry_run;
 pub(super) mod questions;
 
 use crate::commands::copy::collection_plan::CollectionPlan;
-use crate::commands::live::lookup;
-use crate::commands::live::source::Inactive;
-use crate::commands::receiver::TimeToLiveRule;
 use crate::count::grouped;
 use crate::event::Plan;
+use crate::live::lookup;
+use crate::live::source::Inactive;
+use crate::receiver::TimeToLiveRule;
 
 /// Builds the plan of one collection's copy as the user sees it, without counting its conflicts or its selected
 /// objects.

@@ -2,11 +2,11 @@
 
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::plan::build_displayed_plan;
-use crate::commands::earlier::Earlier;
-use crate::commands::receiver::vectorization_cost_question;
-use crate::commands::session::Session;
-use crate::commands::session::question::{Question, Risk};
+use crate::earlier::Earlier;
 use crate::error::Result;
+use crate::receiver::vectorization_cost_question;
+use crate::session::Session;
+use crate::session::question::{Question, Risk};
 use crate::weaviate::reports_refused_batches;
 
 /// The questions before a copy: a merge into a collection with data, an alias that leads to a third collection, writes

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::TenantPair;
-use crate::commands::listing::versions::{VersionReader, Versions};
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::live::tenants::{TENANTS_PER_WINDOW, change};
 use crate::error::Result;
+use crate::listing::versions::{VersionReader, Versions};
+use crate::live::tenants::scope::TenantScope;
+use crate::live::tenants::{TENANTS_PER_WINDOW, change};
 use crate::model::{Key, Tenant};
 use crate::weaviate::TenantStatus;
 

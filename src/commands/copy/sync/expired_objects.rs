@@ -8,11 +8,11 @@ use jiff::Timestamp;
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
-use crate::commands::listing::versions::Version;
-use crate::commands::receiver::TimeToLiveRule;
 use crate::error::Result;
+use crate::listing::versions::Version;
 use crate::model::Key;
 use crate::pipe::Selection;
+use crate::receiver::TimeToLiveRule;
 use crate::weaviate::MAX_CLOCK_SKEW_MS;
 
 impl Standby<'_> {

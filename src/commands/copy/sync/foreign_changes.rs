@@ -3,10 +3,10 @@
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::standby::Standby;
-use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
-use crate::commands::listing::keys::Keys;
-use crate::commands::listing::versions::{Version, VersionReader};
 use crate::error::{Error, Result};
+use crate::listing::key_merge::{KeyMerge, KeyStream, Next, Pair};
+use crate::listing::keys::Keys;
+use crate::listing::versions::{Version, VersionReader};
 use crate::model::{Key, Tenant};
 use crate::weaviate::CollectionSource;
 

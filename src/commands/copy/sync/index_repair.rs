@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use crate::commands::copy::changes::End;
 use crate::commands::copy::sync::record::StandbyRecord;
-use crate::commands::listing::versions::Version;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::receiver::ContentHasher;
-use crate::commands::session::Session;
 use crate::error::Result;
 use crate::format::Shape;
+use crate::listing::versions::Version;
+use crate::live::handle::CollectionHandle;
 use crate::model::{Definition, Key};
+use crate::receiver::ContentHasher;
+use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The number of objects that are read at once.

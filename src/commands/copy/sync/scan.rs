@@ -12,14 +12,14 @@ use crate::commands::copy::sync::record::{Appender, StandbyRecord};
 use crate::commands::copy::sync::settings::SettingRemedy;
 use crate::commands::copy::sync::standby::Standby;
 use crate::commands::copy::sync::tenants::{TenantPair, Treatment};
-use crate::commands::listing::key_merge::{KeyMerge, KeyStream, Pair};
-use crate::commands::listing::keys::Keys;
-use crate::commands::listing::versions::{Version, VersionReader, Versions};
-use crate::commands::live::assurance::StaleReplicaCheck;
-use crate::commands::receiver::HashedContent;
 use crate::error::Result;
 use crate::event::{Event, Plan};
+use crate::listing::key_merge::{KeyMerge, KeyStream, Pair};
+use crate::listing::keys::Keys;
+use crate::listing::versions::{Version, VersionReader, Versions};
+use crate::live::assurance::StaleReplicaCheck;
 use crate::model::{Key, Tenant};
+use crate::receiver::HashedContent;
 use crate::sync::erased;
 
 /// The number of objects with unchanged update times whose contents each run compares.

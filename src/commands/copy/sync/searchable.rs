@@ -3,10 +3,10 @@
 
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::sync::standby::Standby;
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::IndexStageJob;
-use crate::commands::session::OperationFuture;
+use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
+use crate::receiver::IndexStageJob;
+use crate::session::OperationFuture;
 
 pub(super) struct SyncedObjects<'a> {
     pub standby: &'a Standby<'a>,

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::commands::copy::sync::time_to_live::TimeToLive;
-use crate::commands::receiver::MissingProperties;
 use crate::error::Result;
 use crate::model::{Definition, set_member};
+use crate::receiver::MissingProperties;
 use crate::weaviate::{
     Capability, SettingDifference, definition_holds, definitions_match, with_properties,
 };

@@ -15,18 +15,18 @@ use crate::commands::copy::sync::settings::{
 };
 use crate::commands::copy::sync::tenants::{self, TenantPair, Treatment};
 use crate::commands::copy::sync::time_to_live::AcceptedExpiry;
-use crate::commands::listing::versions::Version;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::lookup;
-use crate::commands::live::tenants::presence;
-use crate::commands::receiver::{
-    ContentHasher, Contents, MissingProperties, TimeToLiveRule, adapt_schema_to_version,
-};
-use crate::commands::session::Session;
 use crate::error::{Error, Kind, Result};
 use crate::journal::JobFolder;
+use crate::listing::versions::Version;
+use crate::live::handle::CollectionHandle;
+use crate::live::lookup;
+use crate::live::tenants::presence;
 use crate::model::{CollectionName, Definition, Key, Renames, Tenant, stored_name};
 use crate::pipe::{Page, Selection};
+use crate::receiver::{
+    ContentHasher, Contents, MissingProperties, TimeToLiveRule, adapt_schema_to_version,
+};
+use crate::session::Session;
 use crate::weaviate::{Client, TenantStatus, with_names};
 
 /// A standby with its source and its record, as they were at the start of a sync's scan.

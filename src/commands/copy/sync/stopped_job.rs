@@ -4,15 +4,15 @@
 use crate::commands::copy::cancel::cancel;
 use crate::commands::copy::collection_plan::Ends;
 use crate::commands::copy::job_settings::CHANGES_STANDBYS;
-use crate::commands::live::identity::state_with_source_as_target;
-use crate::commands::receiver::CreatedCollection;
-use crate::commands::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
-use crate::commands::recorded::{RecordedJob, unfinished};
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
 use crate::error::{Error, Kind, Result};
 use crate::job::Identity;
 use crate::journal::JobFolder;
+use crate::live::identity::state_with_source_as_target;
+use crate::receiver::CreatedCollection;
+use crate::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
+use crate::recorded::{RecordedJob, unfinished};
+use crate::session::Session;
+use crate::session::server::Server;
 
 /// Marks a sync's job as finished if it was refused before its first write. Any other job stays unfinished, because it
 /// may have left something for the next sync to check.

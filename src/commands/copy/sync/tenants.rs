@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::commands::copy::CopyOptions;
-use crate::commands::live::source::Inactive;
+use crate::live::source::Inactive;
 use crate::model::Tenant;
 use crate::weaviate::TenantStatus;
 

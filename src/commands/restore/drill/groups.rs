@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::archive::Archive;
-use crate::commands::inventory::ChosenArchives;
 use crate::commands::request::{DrillOptions, DrillSettings};
-use crate::commands::session::Session;
 use crate::error::{Kind, Result};
+use crate::inventory::ChosenArchives;
 use crate::model::{CollectionName, ReferenceGraph};
+use crate::session::Session;
 
 /// The options of one drill for each group of collections that refer to each other, among the `chosen` archives.
 /// `find` returns the archive of a further collection that they refer to. Blocks while it opens the archives.

@@ -19,31 +19,31 @@ use serde_json::json;
 
 use crate::archive::Archive;
 use crate::commands::driver::{Driver, NewJob, Operation};
-use crate::commands::earlier::{Earlier, Fate};
-use crate::commands::inventory::record;
-use crate::commands::listing::key_merge::KeyStream as _;
-use crate::commands::listing::keys::Keys;
-use crate::commands::live::identity::{
-    IdentityMarks, IsSameCollection, Witness, check_server_address_unchanged, identify_collection,
-};
-use crate::commands::live::lookup;
-use crate::commands::live::permissions::{self, StepNeedingPermission};
-use crate::commands::receiver::{Reshape, non_vectorizer_modules, patch_removing_module_settings};
-use crate::commands::recorded::{RecordedJob, past};
 use crate::commands::request::{DrillOptions, RestoreOptions, Work};
 use crate::commands::restore::{
     self, ArchivePlan, RestoreOperation, may_have_unfinished_job, scratch,
 };
-use crate::commands::session::server::Server;
-use crate::commands::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::count::join_names_for_display;
+use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
+use crate::inventory::record;
 use crate::job::{Identity, JobKind};
 use crate::journal::{
     Encoding, Flag, JobFolder, JobRecord, Note, Obligation, OnDamage, OnRestart, OneFile, State,
 };
+use crate::listing::key_merge::KeyStream as _;
+use crate::listing::keys::Keys;
+use crate::live::identity::{
+    IdentityMarks, IsSameCollection, Witness, check_server_address_unchanged, identify_collection,
+};
+use crate::live::lookup;
+use crate::live::permissions::{self, StepNeedingPermission};
 use crate::model::CollectionName;
+use crate::receiver::{Reshape, non_vectorizer_modules, patch_removing_module_settings};
+use crate::recorded::{RecordedJob, past};
+use crate::session::server::Server;
+use crate::session::{ClaimedJob, OperationFuture, Outcome, Session, Unfinished};
 use crate::weaviate::{Collection, Role};
 pub(crate) use groups::group_archives_by_references;
 use verb::Drill;

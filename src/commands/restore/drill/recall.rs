@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::archive::ArchiveSource;
 use crate::archive::encryption::keyring;
-use crate::commands::listing::archive_scan::ArchiveScan;
-use crate::commands::receiver::TargetFacts;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::drill::neighbours::{Distance, Distances, NEIGHBOURS, Search};
 use crate::commands::restore::drill::sample::{Sample, SampledVector};
 use crate::commands::restore::facts::MemberFacts;
 use crate::error::Result;
+use crate::listing::archive_scan::ArchiveScan;
 use crate::model::{Key, ObjectId};
 use crate::pipe::Page;
+use crate::receiver::TargetFacts;
 use crate::weaviate::{self, CollectionIndexSettings, Embedding, IndexQuery, ObjectEmbeddings};
 
 /// The recall of one vector index.

@@ -9,10 +9,6 @@ use serde_json::json;
 
 use crate::archive::Archive;
 use crate::catalog::DrillMark;
-use crate::commands::inventory::record;
-use crate::commands::live::indexes::UNREACHED_BY_SEARCH;
-use crate::commands::proof::{IntactArchive, announce_check_from_start};
-use crate::commands::receiver::{self, TargetFacts};
 use crate::commands::restore::dangling_references::count_provably_dangling_rejects;
 use crate::commands::restore::drill::recall::{self, Recall};
 use crate::commands::restore::drill::unproven_settings::describe_schema_changes;
@@ -20,14 +16,18 @@ use crate::commands::restore::drill::{ABANDONED, RECORDED, RESULTS, seconds_in_a
 use crate::commands::restore::facts::RestoreFacts;
 use crate::commands::restore::scratch;
 use crate::commands::restore::verb::Restore;
-use crate::commands::session::facts::require_stage_result;
-use crate::commands::session::{Session, add_to_report};
 use crate::engine::{self, Ends, Verb};
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
+use crate::inventory::record;
 use crate::job::{Job, Pass, Summary, Verdict};
+use crate::live::indexes::UNREACHED_BY_SEARCH;
 use crate::model::{CollectionName, Tenant};
 use crate::printed;
+use crate::proof::{IntactArchive, announce_check_from_start};
+use crate::receiver::{self, TargetFacts};
+use crate::session::facts::require_stage_result;
+use crate::session::{Session, add_to_report};
 use crate::weaviate::Client;
 
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::receiver::{AbsentColumns, erasable_vectors};
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::schema_mismatches::check_objects_match_schema;
@@ -16,6 +15,7 @@ use crate::commands::restore::{ArchivePlan, RestoreOptions};
 use crate::error::Result;
 use crate::format::{PropertyChange, ProtectedParts};
 use crate::model::{DataType, Definition, Tenant, stored_name};
+use crate::receiver::{AbsentColumns, erasable_vectors};
 
 impl RestoreOptions {
     /// The parts of existing objects that this restore erases only if the archive says that they are empty.

@@ -10,13 +10,13 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::archive::{Archive, Selection, dimensions};
-use crate::commands::listing::archive_scan::ArchiveScan;
-use crate::commands::listing::pages::Pages;
-use crate::commands::live::handle::{CollectionHandle, Fields};
 use crate::commands::restore::precheck::affected_objects::AffectedObjects;
 use crate::error::Result;
 use crate::job::Bounds;
 use crate::journal::StageProgress;
+use crate::listing::archive_scan::ArchiveScan;
+use crate::listing::pages::Pages;
+use crate::live::handle::{CollectionHandle, Fields};
 use crate::model::{Definition, Key, Tenant, Times};
 use crate::pipe::{Budget, Vector, Visit, decode_vector};
 use crate::retry::Policy;

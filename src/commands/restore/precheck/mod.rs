@@ -21,14 +21,14 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::receiver::{AbsentColumns, TimeToLiveRule};
 use crate::commands::restore::RestoreOptions;
-use crate::commands::session::Session;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice};
 use crate::journal::StageProgress;
 use crate::model::{CollectionName, Definition, Filter, Tenant};
+use crate::receiver::{AbsentColumns, TimeToLiveRule};
+use crate::session::Session;
 use crate::weaviate::{Client, Collection};
 use contents::{CheckCriteria, Contents};
 use selection::{build_archive_selection, object_count_without_reading};

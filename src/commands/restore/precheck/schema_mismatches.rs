@@ -1,7 +1,6 @@
 //! Refuses objects that do not match the definition.
 
 use crate::archive::Archive;
-use crate::commands::receiver::incompatible_error;
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{AdvisedOption, Result};
@@ -9,6 +8,7 @@ use crate::format::DeclaredPropertiesAndVectors;
 use crate::format::values::json::list_first_names_for_message;
 use crate::model::{Definition, PropertyType};
 use crate::pipe::HINT_FOR_TYPES;
+use crate::receiver::incompatible_error;
 
 /// The maximum number of undeclared columns for which a refusal names some objects of each column.
 const FEW_COLUMNS: usize = 2;

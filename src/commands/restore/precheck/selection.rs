@@ -3,10 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Archive, Selection};
-use crate::commands::inventory::points::restore_command_for_archive;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::lookup;
-use crate::commands::receiver::{AbsentColumns, empty_blob_hashes_warning, incompatible_error};
 use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::dimensions::{self, DimensionsByTenant, MergeTarget};
@@ -16,8 +12,12 @@ use crate::commands::restore::precheck::{Precheck, SelectedPart};
 use crate::commands::restore::retry::require_all_rejects_found;
 use crate::count::{counted, grouped};
 use crate::error::{AdvisedOption, Result};
+use crate::inventory::points::restore_command_for_archive;
+use crate::live::handle::CollectionHandle;
+use crate::live::lookup;
 use crate::model::{Definition, Tenant};
 use crate::printed::{Flag, PrintedCommand, Verb};
+use crate::receiver::{AbsentColumns, empty_blob_hashes_warning, incompatible_error};
 use crate::weaviate::{TenantStatus, creatable, dropped_vectors};
 
 /// The greatest number of objects with wrong vector dimensions for which a real restore gives no warning in advance.

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use tokio::sync::OnceCell;
 
 use crate::archive::{Archive, Selection, Trailer};
-use crate::commands::listing::archive_scan::ArchiveScan;
 use crate::commands::restore::precheck::contents::{CheckCriteria, Contents};
 use crate::commands::restore::precheck::duplicates::{RepeatEqualityCheck, RepeatFinder};
 use crate::commands::restore::precheck::object_checker::ObjectChecker;
 use crate::error::Result;
 use crate::format::Shape;
 use crate::journal::StageProgress;
+use crate::listing::archive_scan::ArchiveScan;
 use crate::model::ObjectId;
 use crate::retry::Policy;
 

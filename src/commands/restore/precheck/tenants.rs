@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::archive::{Archive, Selection, is_tenant_name};
-use crate::commands::live::lookup;
-use crate::commands::receiver::incompatible_error;
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::error::{AdvisedOption, Error, Kind, Result};
+use crate::live::lookup;
 use crate::model::Tenant;
+use crate::receiver::incompatible_error;
 use crate::weaviate::{TenantState, TenantStatus};
 
 impl Precheck<'_> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::archive::Trailer;
-use crate::commands::receiver::{
-    VectorModelChange, possible_source_vector_names, vector_names, vectors_missing_in_source,
-};
 use crate::commands::restore::precheck::Precheck;
 use crate::commands::restore::precheck::contents::Contents;
 use crate::commands::restore::precheck::summary::vector_counts_from_trailer;
 use crate::error::Result;
 use crate::model::Definition;
+use crate::receiver::{
+    VectorModelChange, possible_source_vector_names, vector_names, vectors_missing_in_source,
+};
 
 /// The methods that tell which vectors the server computes or the archive lacks. In all of them, `there` is the schema
 /// of the existing collection to merge into.

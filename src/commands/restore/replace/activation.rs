@@ -8,19 +8,19 @@
 use std::sync::Arc;
 
 use crate::commands::driver::{NewJob, unwrap_job_folder_arc};
-use crate::commands::earlier::Earlier;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{IdentityMarks, read_witnesses_across_tenants};
-use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::live::tenants::scope::TenantScope;
-use crate::commands::live::tenants::undo;
-use crate::commands::live::tenants::writes::OwnWritesFile;
 use crate::commands::restore::provisional::PROVISIONAL;
-use crate::commands::session::Session;
+use crate::earlier::Earlier;
 use crate::error::Result;
 use crate::job::Identity;
 use crate::journal::{JobFolder, State};
+use crate::live::handle::CollectionHandle;
+use crate::live::identity::{IdentityMarks, read_witnesses_across_tenants};
+use crate::live::tenants::activation::TenantsToActivate;
+use crate::live::tenants::scope::TenantScope;
+use crate::live::tenants::undo;
+use crate::live::tenants::writes::OwnWritesFile;
 use crate::model::Tenant;
+use crate::session::Session;
 
 /// The temporary activation of the inactive tenants that one comparison reads.
 pub(super) struct Activation<'a> {

@@ -4,25 +4,25 @@
 use std::collections::BTreeMap;
 
 use crate::commands::backup::safety_archive::SafetyCheck;
-use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::keys::Keys;
-use crate::commands::listing::pages::Pages;
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
-use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::tenants::presence::none_if_tenant_deleted;
-use crate::commands::proof::{SafetyPromise, SafetyProof};
-use crate::commands::receiver::{Target, write_page_with_retries};
 use crate::commands::restore::facts::DeletionOutcome;
 use crate::commands::restore::replace::{DELETE_UNTIL, OVERWRITE_UNTIL, deletion_list_path};
-use crate::commands::session::progress_counter::ProgressCounter;
 use crate::engine::Amount;
 use crate::error::Result;
 use crate::event::Event;
 use crate::job::Bounds;
+use crate::listing::key_merge::KeyStream;
+use crate::listing::keys::Keys;
+use crate::listing::pages::Pages;
+use crate::listing::versions::{Version, Versions};
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::identity::{LastDeletion, MAX_FIRST_WITNESSES, Witness};
+use crate::live::obligations::definition::active_tenants_among;
+use crate::live::tenants::presence::none_if_tenant_deleted;
 use crate::model::{Definition, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page};
+use crate::proof::{SafetyPromise, SafetyProof};
+use crate::receiver::{Target, write_page_with_retries};
+use crate::session::progress_counter::ProgressCounter;
 use crate::weaviate::{CollectionEraser, ObjectChangeKind};
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);

@@ -8,26 +8,26 @@ use std::sync::Arc;
 use crate::commands::backup::safety_archive::{SafetyArchive, SafetyCheck};
 use crate::commands::backup::safety_backup::SafetyBackup;
 use crate::commands::driver::Driver;
-use crate::commands::live::handle::{CollectionHandle, Fields};
-use crate::commands::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
-use crate::commands::live::lookup::absolute_path;
-use crate::commands::live::source::Inactive;
-use crate::commands::proof::SafetyPromise;
-use crate::commands::receiver::{compared_update_times_path, seen_keys_path};
-use crate::commands::recorded::past;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
 use crate::commands::restore::replace::{
     DELETE_UNTIL, OVERWRITE_UNTIL, deletion_list_path, equal_objects_list_path,
 };
-use crate::commands::session::server::Server;
-use crate::commands::session::{ClaimedJob, Session};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
 use crate::journal::{JobFolder, State};
+use crate::live::handle::{CollectionHandle, Fields};
+use crate::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
+use crate::live::lookup::absolute_path;
+use crate::live::source::Inactive;
 use crate::model::Tenant;
+use crate::proof::SafetyPromise;
+use crate::receiver::{compared_update_times_path, seen_keys_path};
+use crate::recorded::past;
+use crate::session::server::Server;
+use crate::session::{ClaimedJob, Session};
 use crate::weaviate::Collection;
 
 /// What a new job must know about a collection that it replaces.

@@ -6,30 +6,28 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::archive::{ReplicaReadGuarantee, Selection};
-use crate::commands::compare::diff::{self, SurveyFiles};
 use crate::commands::driver::NewJob;
-use crate::commands::earlier::Earlier;
-use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::versions::Versions;
-use crate::commands::live::handle::CollectionHandle;
-use crate::commands::live::identity::{Witness, read_witnesses_across_tenants};
-use crate::commands::live::lookup;
-use crate::commands::live::obligations::definition::active_tenants_among;
-use crate::commands::live::tenants::TENANTS_PER_WINDOW;
-use crate::commands::live::tenants::activation::TenantsToActivate;
-use crate::commands::receiver::{
-    Caution, MissingProperties, OTHER_WRITERS_PLAN_LINE, curl_put_command,
-};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::commands::restore::precheck::tenants::parse_tenant_status;
 use crate::commands::restore::replace::activation::Activation;
-use crate::commands::session::Session;
+use crate::compare::diff::{self, SurveyFiles};
 use crate::count::{grouped, some_of};
+use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Notice, Plan, Reporter};
 use crate::job::Identity;
+use crate::listing::key_merge::KeyStream;
+use crate::listing::versions::Versions;
+use crate::live::handle::CollectionHandle;
+use crate::live::identity::{Witness, read_witnesses_across_tenants};
+use crate::live::lookup;
+use crate::live::obligations::definition::active_tenants_among;
+use crate::live::tenants::TENANTS_PER_WINDOW;
+use crate::live::tenants::activation::TenantsToActivate;
 use crate::model::{CollectionName, Definition, Tenant};
+use crate::receiver::{Caution, MissingProperties, OTHER_WRITERS_PLAN_LINE, curl_put_command};
+use crate::session::Session;
 use crate::weaviate::{Collection, TenantStatus};
 
 /// The result of the comparison for `--replace`: how an existing collection differs from the archive.

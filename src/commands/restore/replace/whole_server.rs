@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::receiver::{version_supports_aliases, visible_aliases};
 use crate::commands::request::LeftOut;
 use crate::commands::restore::opening::OpenedArchives;
 use crate::commands::restore::replacement_checks::extend_hint_for_refused_options;
 use crate::commands::restore::{ArchivePlan, RestoreOperation};
-use crate::commands::session::Session;
-use crate::commands::session::server::Server;
 use crate::error::{AdvisedOption, Error, Kind, Remedy, Result};
 use crate::model::{Reached, ReferenceGraph, is_meant};
 use crate::printed::{PrintedCommand, Verb};
+use crate::receiver::{version_supports_aliases, visible_aliases};
+use crate::session::Session;
+use crate::session::server::Server;
 
 impl OpenedArchives {
     /// Leaves out the collections that cannot be replaced. `excluded` are the patterns of `--exclude`. Changes nothing.

@@ -3,17 +3,17 @@
 use super::damaged::DamagedJob;
 use super::{JobOrRun, state_of_job, take_over_job};
 use crate::commands::backup::safety_archive::release_safety_archives;
-use crate::commands::earlier::first_release;
-use crate::commands::recorded::{ExactKind, JobList, RecordedJob, RunState, RunStatus};
 use crate::commands::run::missing_archives::archives_read_by_job;
-use crate::commands::session::server::Servers;
-use crate::commands::session::{OperationFuture, Session};
 use crate::commands::{backup, check, clear, copy, restore};
 use crate::count::some_of;
+use crate::earlier::first_release;
 use crate::error::{Error, Kind, Result};
 use crate::job::JobId;
 use crate::journal::State;
 use crate::printed;
+use crate::recorded::{ExactKind, JobList, RecordedJob, RunState, RunStatus};
+use crate::session::server::Servers;
+use crate::session::{OperationFuture, Session};
 
 /// Carries out `jobs cancel` for the job or the run whose id starts with `id`. Before each job is cancelled, `connect`
 /// returns its servers, and has the user confirm `remove_target`.

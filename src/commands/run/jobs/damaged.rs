@@ -3,14 +3,14 @@
 //! The job's other files still say what it was to do, and what it has changed on its server. A state is made from them that is
 //! good enough for a cancellation, and for nothing else. So the damaged file is put back if the cancellation fails.
 
-use crate::commands::recorded::notes::DISCARDED;
 use crate::commands::request::{ClearMethod, Request, Work};
 use crate::commands::restore::RestoreOperation;
-use crate::commands::session::Session;
 use crate::commands::{backup, clear};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobId, Spec};
 use crate::journal::{JobFolder, Obligation, State};
+use crate::recorded::notes::DISCARDED;
+use crate::session::Session;
 
 const STATE: &str = "state.json";
 

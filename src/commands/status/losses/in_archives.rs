@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::LossBreakdown;
 use crate::catalog::{Obstacle, OpenLoss, counts_for_cluster};
-use crate::commands::inventory::{Shrinkage, accept_loss_command};
 use crate::commands::status::context::StatusContext;
 use crate::commands::status::finding::{Finding, join_first_few_names};
 use crate::count::counted;
+use crate::inventory::{Shrinkage, accept_loss_command};
 use crate::storage::Storage;
 
 /// A loss of half of a collection's objects or more between two of its archives, which nobody has accepted.

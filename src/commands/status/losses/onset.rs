@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::catalog::{Holdings, TenantHash, TenantsByArchive};
-use crate::commands::inventory::points::{AwaitedTenants, TenantRestore};
 use crate::commands::status::context::StatusContext;
 use crate::commands::status::finding::{Finding, format_rough_duration, join_first_few_names};
 use crate::count::counted;
+use crate::inventory::points::{AwaitedTenants, TenantRestore};
 use crate::model::ReferenceGraph;
 use crate::printed::{Flag, PrintedCommand, Verb};
 

@@ -2,7 +2,7 @@
 
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Rule, Settings, When};
-use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::json;
 use support::api::restore;
 use support::{rest, restore_request};

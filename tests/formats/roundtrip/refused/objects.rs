@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use elysiactl::sandbox::Settings;
-use elysiactl::testing::commands::list_jobs;
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::{Value, json};
 use support::api::restore;
 use support::{rest, restore_request};

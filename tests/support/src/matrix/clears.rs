@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use elysiactl::api::{ClearMethod, Connection};
-use elysiactl::testing::commands::Session;
+use elysiactl::testing::session::Session;
 
 use super::kinds::{self, Kind};
 use super::server::Server;

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use crate::compare::diff;
 use elysiactl::api::{Codec, Connection, Format, Inactive, Outcome, Transport};
 use elysiactl::error::{Error, Kind as ErrorKind};
-use elysiactl::testing::commands::{DiffRequest, End, Session, verify};
+use elysiactl::testing::compare::{DiffRequest, End, verify};
+use elysiactl::testing::session::Session;
 use kinds::Kind;
 use server::{Seen, Server};
 

@@ -17,8 +17,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use elysiactl::sandbox::{Fault, RequestInfo, Rule, Sandbox, Settings, Snapshot, Store, When};
-use elysiactl::testing::commands::list_jobs;
 use elysiactl::testing::journal::{State, StateDir};
+use elysiactl::testing::recorded::list_jobs;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 

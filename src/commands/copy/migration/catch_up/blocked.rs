@@ -5,9 +5,9 @@
 
 use super::{CatchUp, KeyRange};
 use crate::commands::copy::changes::{Changes, ChangesByTenant, Comparison};
-use crate::commands::live::obligations::block_limit::BlockLimit;
-use crate::commands::live::tenants::scope::TenantScope;
 use crate::error::Result;
+use crate::live::obligations::block_limit::BlockLimit;
+use crate::live::tenants::scope::TenantScope;
 use crate::model::{Key, Tenant};
 use crate::retry::Policy;
 

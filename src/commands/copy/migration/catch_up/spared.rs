@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::CatchUp;
 use crate::commands::copy::migration::batch::{BatchOutcome, Copier};
-use crate::commands::receiver::reports_prevented_loss;
 use crate::error::Result;
 use crate::model::Key;
 use crate::pipe::Reject;
+use crate::receiver::reports_prevented_loss;
 use crate::sync::erased;
 
 impl CatchUp<'_> {

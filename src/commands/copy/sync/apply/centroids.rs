@@ -13,11 +13,11 @@ use super::objects::{Chosen, Turn};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::sync::activation::Window;
 use crate::commands::copy::sync::record::Appender;
-use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::versions::{Version, Versions};
-use crate::commands::receiver::HashedContent;
 use crate::error::Result;
+use crate::listing::key_merge::KeyStream;
+use crate::listing::versions::{Version, Versions};
 use crate::model::{Beacon, CollectionName, Definition, Key, ObjectId};
+use crate::receiver::HashedContent;
 
 /// The most rounds of one sync. Each reads all waiting objects, so the next sync continues with a longer chain.
 const MAX_ROUNDS: usize = 64;

@@ -10,12 +10,12 @@ use std::sync::atomic::Ordering;
 use super::StandbyUpdater;
 use crate::commands::copy::migration::batch::ReferredObjects;
 use crate::commands::copy::sync::activation::Window;
-use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::versions::{Version, VersionReader};
-use crate::commands::receiver::{Contents, DanglingReferenceFinder, HashedContent};
 use crate::error::Result;
+use crate::listing::key_merge::KeyStream;
+use crate::listing::versions::{Version, VersionReader};
 use crate::model::{Key, Renames};
 use crate::pipe::{Page, Reject, Selection};
+use crate::receiver::{Contents, DanglingReferenceFinder, HashedContent};
 use crate::weaviate::ObjectChangeKind;
 
 /// What holds for an object at the point of a window at which it is copied.

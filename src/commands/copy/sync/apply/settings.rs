@@ -7,8 +7,8 @@ use super::StandbyUpdater;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::sync::settings::{LackingSetting, SettingGroup, SettingRemedy};
 use crate::commands::copy::sync::standby::Standby;
-use crate::commands::live::obligations::definition::active_tenants_among;
 use crate::error::{Kind, Result};
+use crate::live::obligations::definition::active_tenants_among;
 use crate::model::{Definition, Tenant};
 use crate::weaviate::TrainableQuantizers;
 

@@ -10,11 +10,11 @@ use crate::commands::copy::sync::activation::{
     ActivatedNames, Window, divide_into_windows, tenant_names,
 };
 use crate::commands::copy::sync::searchable::SyncedObjects;
-use crate::commands::listing::key_merge::KeyStream;
-use crate::commands::listing::versions::{Versions, key_before_tenant};
-use crate::commands::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::error::Result;
+use crate::listing::key_merge::KeyStream;
+use crate::listing::versions::{Versions, key_before_tenant};
 use crate::model::{Key, Tenant};
+use crate::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
 use crate::weaviate::{CollectionIndexSettings, TenantStatus};
 
 /// Copies the changed objects to all standbys, and deletes the objects that their sources no longer have. The objects

@@ -1,0 +1,317 @@
+//! Describes the chosen archives that stand in for a lost one, or that may come from another cluster.
+//!
+//! `catalog/choice/stand_ins.rs` has the rule. This module gives it the traces in the listing, reads what is left of an
+//! archive that cannot be opened, and words the result. Each command decides what follows from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use serde::Deserialize;
+
+use crate::archive::{Archive, short_name};
+use crate::catalog::{
+    self, Choice, CollectionChoice, Condition, Entry, LEASE, LossCause, Lost, REPORT, RunRecord,
+    Traces, order_in_archive_name, split_collection_from_archive_name,
+};
+use crate::error::{Error, Kind, Remedy, Result};
+use crate::inventory::archived::{describe_backup_filters, timestamp_in_archive_name};
+use crate::inventory::listing::Listing;
+use crate::inventory::stock::DestinationContents;
+use crate::model::is_meant;
+use crate::retry::pause_before_second_reading;
+use crate::session::Session;
+use crate::storage::small_file::{read_bytes, read_json_if_valid};
+
+/// The largest size, in bytes, of a report that is read.
+const MAX_REPORT_BYTES: u64 = 256 << 20;
+
+/// The chosen archives that the user has not named, and that may not hold the last state of their collections.
+#[derive(Debug, Default)]
+pub(crate) struct StandIns {
+    pub older_copies: BTreeMap<PathBuf, OlderCopy>,
+    pub shared_names: BTreeMap<PathBuf, SharedName>,
+}
+
+/// An archive that is taken because a newer one is lost. It is displayed as what has become of the newer one.
+#[derive(Clone, Debug)]
+pub(crate) struct OlderCopy {
+    pub taken: Entry,
+    /// The name of the lost archive.
+    pub lost: String,
+    pub cause: LossCause,
+    /// True if a backup after the lost one has found the collection deleted.
+    pub is_deleted_since: bool,
+}
+
+/// An archive that is taken although another cluster with the same name has archives of its collection, too.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedName {
+    pub taken: Entry,
+    /// An archive of the other cluster.
+    pub other: Entry,
+    /// True if the two are the newest archives, so that nothing shows which cluster is meant.
+    pub is_in_doubt: bool,
+}
+
+/// The members of a backup's report that say whether `latest` would have meant its archive.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Report {
+    address: Option<String>,
+    exit_code: u8,
+    /// The number of objects that the backup could not read.
+    rejected: u64,
+    /// The user's limits on the backup. Earlier releases do not report them.
+    selection: String,
+}
+
+impl fmt::Display for OlderCopy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fate = match self.cause {
+            LossCause::Damaged | LossCause::Unreadable => "is damaged",
+            LossCause::WithoutBase => "has lost its base",
+            LossCause::Missing => "is missing",
+        };
+        write!(f, "`{}` {fate}", self.lost)
+    }
+}
+
+impl fmt::Display for SharedName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let SharedName { taken, other, .. } = self;
+        write!(
+            f,
+            "`{}` (id {}) and `{}` (id {}) come from two clusters that are both named {}",
+            other.file, other.id, taken.file, taken.id, taken.cluster
+        )
+    }
+}
+
+impl StandIns {
+    pub fn is_empty(&self) -> bool {
+        self.older_copies.is_empty() && self.shared_names.is_empty()
+    }
+
+    /// Keeps only the archives whose paths `is_kept` accepts.
+    pub fn retain(&mut self, is_kept: impl Fn(&PathBuf) -> bool) {
+        self.older_copies.retain(|path, _| is_kept(path));
+        self.shared_names.retain(|path, _| is_kept(path));
+    }
+}
+
+/// Turns the `error` that no archive was found into a failed check, if a collection has lost its last archive at `from`.
+/// `names` has the collections that may be meant, or is empty if all are. Blocks while it reads the destination.
+pub(crate) fn as_loss_of_last_archive(
+    session: &Session,
+    from: &Path,
+    names: &[String],
+    error: Error,
+) -> Error {
+    if error.kind() != Kind::NotFound {
+        return error;
+    }
+    let Ok(stock) = DestinationContents::read(session, from) else {
+        return error;
+    };
+    let Some(file) = stock.lost_last_archive(names) else {
+        return error;
+    };
+    let message = format!("`{file}` is damaged or missing, and no older archive is left");
+    let loss = Error::new(Kind::Difference, message);
+    if error.remedy() == Some(&Remedy::PutArchiveBack) {
+        // That hint names the stopped job which waits for the archive.
+        return loss.with_hint_of(&error);
+    }
+    loss.with_hint(
+        "put an intact copy in its place and verify it by its path, or make a new backup",
+    )
+}
+
+impl DestinationContents {
+    /// A damaged or missing archive of a collection that has no usable one. `names` has the collections that may be
+    /// meant, or is empty if all are.
+    fn lost_last_archive(&self, names: &[String]) -> Option<&str> {
+        let listed = &self.listing.names;
+        let archives = &self.holdings.archives;
+        let is_lost = |file: &str| {
+            let Some((collection, _)) = split_collection_from_archive_name(file) else {
+                return false;
+            };
+            let is_named = |name: &String| is_meant(&short_name(name), collection);
+            let is_wanted = names.is_empty() || names.iter().any(is_named);
+            let mut usable = archives.iter().filter(|it| it.is_usable_for_restore());
+            if !is_wanted || usable.any(|it| short_name(&it.entry.collection) == collection) {
+                return false;
+            }
+            let is_damaged = archives.iter().any(|it| {
+                it.entry.file == file
+                    && matches!(it.condition, Condition::Damaged | Condition::Unreadable)
+            });
+            (is_damaged || !listed.contains_key(file))
+                && !listed.contains_key(&catalog::deletion_mark_name(file))
+                && self
+                    .read_report(file)
+                    .is_none_or(|it| it.selection.is_empty())
+        };
+        let mut reported = listed
+            .keys()
+            .filter_map(|it| REPORT.stem_of(it.trim_end_matches(catalog::ENCRYPTED_ENDING)));
+        reported.rfind(|it| is_lost(it))
+    }
+
+    /// Like [`DestinationContents::read`], for a command that chooses archives. If an archive seems to be missing, the
+    /// destination is listed again, because one listing may be wrong.
+    pub(super) fn read_for_choice(session: &Session, from: &Path) -> Result<Self> {
+        let stock = DestinationContents::read(session, from)?;
+        let unlisted = stock.unlisted_archives();
+        if unlisted.is_empty() {
+            return Ok(stock);
+        }
+        pause_before_second_reading();
+        let names = BTreeMap::from_iter(stock.storage.list("")?);
+        if !unlisted.iter().any(|it| names.contains_key(*it)) {
+            return Ok(stock);
+        }
+        let listing = Listing::read_from_listed_names(&stock.storage, names, &[], |_| true)?;
+        DestinationContents::from_listing(stock.storage, listing, stock.holdings.runs)
+    }
+
+    /// The archives that the listing lacks, although they have a report, or a run names them and no later one is listed.
+    fn unlisted_archives(&self) -> BTreeSet<&str> {
+        let names = &self.listing.names;
+        let position = |file| {
+            let (collection, _) = split_collection_from_archive_name(file)?;
+            Some((collection, order_in_archive_name(file)?))
+        };
+        let shown = names.keys().filter(|it| !it.starts_with('.'));
+        let shown = BTreeSet::from_iter(shown.filter_map(|it| position(it.as_str())));
+        let last = BTreeMap::from_iter(shown);
+
+        let recorded = self.holdings.runs.iter().flat_map(RunRecord::archives);
+        let recorded = recorded.map(|it| it.file.as_str()).filter(|file| {
+            position(*file).is_some_and(|(collection, order)| last.get(collection) < Some(&order))
+        });
+        let reported = names
+            .keys()
+            .filter_map(|it| REPORT.stem_of(it.trim_end_matches(catalog::ENCRYPTED_ENDING)));
+        let all = recorded.chain(reported);
+        all.filter(|it| !names.contains_key(*it)).collect()
+    }
+
+    /// Describes the archive at index `taken` if it stands in for a lost one. `until` is the time of `--at`, if `choice`
+    /// is that of an earlier time.
+    pub fn older_copy(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+        taken: usize,
+        until: Option<Timestamp>,
+    ) -> Option<OlderCopy> {
+        let listing = &self.listing;
+        let entry = choice.holdings.entry_of_archive(taken);
+        let reported = self.reported_archives(&entry.collection).filter(|file| {
+            timestamp_in_archive_name(file, &entry.collection).is_some()
+                && !listing.origins.contains_key(*file)
+                && listing.opening_error(file).is_none()
+        });
+        let traces = Traces {
+            reported: reported.collect(),
+            is_being_deleted: &|file| {
+                listing
+                    .names
+                    .contains_key(&catalog::deletion_mark_name(file))
+            },
+            lacks_base: &|file| listing.lacks_base(file),
+        };
+
+        let all = choice.lost_archives_after(chosen, taken, &traces, until);
+        let lost = all.iter().find(|it| self.may_have_been_usable(it, entry))?;
+        Some(OlderCopy {
+            taken: entry.clone(),
+            lost: lost.file.to_owned(),
+            cause: lost.cause,
+            is_deleted_since: choice.is_deleted_after(chosen, lost),
+        })
+    }
+
+    /// Describes the archive `file` if its collection has archives of another cluster with the same name. `choice` must
+    /// be that of the present, because later archives may be what shows the two clusters.
+    pub fn shared_name(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+        file: &str,
+    ) -> Option<SharedName> {
+        let holdings = &self.holdings;
+        let mut places = chosen.archives.iter().copied();
+        let taken = places.rfind(|at| holdings.entry_of_archive(*at).file == file)?;
+        let namesake = choice.namesake_of(chosen, taken)?;
+        Some(SharedName {
+            taken: holdings.entry_of_archive(taken).clone(),
+            other: holdings.entry_of_archive(namesake.place).clone(),
+            is_in_doubt: namesake.is_previous,
+        })
+    }
+
+    /// False if what is left of the `lost` archive shows that it could not be taken in place of `taken`. What cannot be
+    /// read, such as an encrypted report, shows nothing: a needless alarm is better than a loss that is passed over.
+    fn may_have_been_usable(&self, lost: &Lost<'_>, taken: &Entry) -> bool {
+        if matches!(lost.cause, LossCause::Damaged | LossCause::WithoutBase) {
+            return true;
+        }
+        let report = self.read_report(lost.file).unwrap_or_default();
+        let has_failed_verification = report.exit_code == Kind::Difference.exit_code();
+        if !report.selection.is_empty()
+            || report.rejected > 0
+            || self.is_of_other_server(&report, taken)
+        {
+            return false;
+        }
+        if lost.cause == LossCause::Missing {
+            return !has_failed_verification;
+        }
+        let header = Archive::header_of_unfinished(&self.storage, lost.file);
+        let is_partial =
+            matches!(header, Ok(Some(it)) if !describe_backup_filters(&it.options).is_empty());
+        !is_partial && !self.is_unfinished_backup(lost.file)
+    }
+
+    /// True if the backup of the archive `file` has not finished. With `--append-only` it cannot mark its folder, so only
+    /// its lease tells it from an archive that was copied in part.
+    fn is_unfinished_backup(&self, file: &str) -> bool {
+        #[derive(Deserialize)]
+        struct Lease {
+            archive: Option<String>,
+        }
+        let Some((collection, _)) = split_collection_from_archive_name(file) else {
+            return false;
+        };
+        let start = format!(".{collection}.");
+        let is_lease = |key: &&String| key.starts_with(&start) && LEASE.stem_of(key).is_some();
+        let names_archive = |key: &String| {
+            let lease = read_json_if_valid::<Lease>(&*self.storage, key);
+            matches!(lease, Ok(Some(it)) if it.archive.as_deref() == Some(file))
+        };
+        let mut leases = self.listing.names.keys().filter(is_lease);
+        !self.listing.has_report(file) && leases.any(names_archive)
+    }
+
+    /// True if several servers save the collection of `taken` here, and the `report` is that of another one.
+    fn is_of_other_server(&self, report: &Report, taken: &Entry) -> bool {
+        let mut entries = self.holdings.archives.iter().map(|it| &it.entry);
+        let is_shared =
+            entries.any(|it| it.collection == taken.collection && it.cluster != taken.cluster);
+        if !is_shared || self.holdings.servers().len() == 1 {
+            return false;
+        }
+        let own = self.read_report(&taken.file).and_then(|it| it.address);
+        own.is_some() && report.address.is_some() && own != report.address
+    }
+
+    fn read_report(&self, file: &str) -> Option<Report> {
+        let bytes = read_bytes(&*self.storage, &REPORT.name(file), MAX_REPORT_BYTES).ok()??;
+        serde_json::from_slice(&bytes).ok()
+    }
+}
