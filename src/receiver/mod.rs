@@ -35,7 +35,7 @@
 //! | `seen`; `compared`, also there | ids; stored times | what others have deleted; changed since `--replace` compared |
 //! | `OwnWritesFile` | ids, our clock + 100 ms | whether a tenant stays active, and which objects await references |
 //! | `LastWrites` | the stored time of most objects of a request; + 1 s for updates with replicas | what `--verify` excuses |
-//! | `conflicts/between_passes.rs`, `pending_references.rs` | contents | whether references are still added |
+//! | `conflicts/between_passes/mod.rs`, `pending_references.rs` | contents | whether references are still added |
 //! | `OriginalUpdateTimes` | contents | an object's true age, for `newer` |
 //! | `SentObjects` | contents | whether others wrote during a first sync |
 //! | `StandbyRecord` | stored times, contents | whether others wrote to a standby |

@@ -92,7 +92,7 @@ fn the_page_lists_every_declared_record_with_its_rules() {
 
 #[test]
 fn the_page_lists_every_file_that_the_folder_of_a_job_names() {
-    let folder = source("journal/folder.rs");
+    let folder = source("journal/folder/mod.rs");
     let calls = [
         "self.file_path(\"",
         "self.save_file(\"",

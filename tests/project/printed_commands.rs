@@ -4,7 +4,12 @@ use crate::layers::product;
 
 /// The places that may spell a command out: the help and the guesses for a wrong command line, which have no running
 /// command, the code that folds lines, and the demo, which names the commands that it has run.
-const EXEMPT: [&str; 4] = ["printed/", "cli/flags/", "cli/wrap.rs", "commands/demo.rs"];
+const EXEMPT: [&str; 4] = [
+    "printed/",
+    "cli/flags/",
+    "cli/wrap/mod.rs",
+    "commands/demo.rs",
+];
 
 /// The texts that only say which command to use, and are not meant to be run as they stand, or need no flag to work.
 const MENTIONS: [&str; 14] = [

@@ -2,7 +2,7 @@
 //!
 //! That happens if the newest archive cannot be read, if a collection or the target of a reference has no archive, or
 //! if an alias has moved since the backup. `catalog` and the restore's own checks detect the obstacles; this module
-//! turns them into findings with remedies. Lost objects are left to `losses.rs`.
+//! turns them into findings with remedies. Lost objects are left to `losses/mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -39,7 +39,7 @@ const AT_HOME: [(&str, &str); 5] = [
     ("sled", "journal/store/sled_store.rs"),
     ("clap", "cli/"),
     ("indicatif", "cli/"),
-    ("backoff", "retry.rs"),
+    ("backoff", "retry/mod.rs"),
     ("prometheus_client", "cli/listeners/metrics/"),
 ];
 
@@ -126,6 +126,15 @@ fn imports_only_go_to_lower_layers_and_crates_stay_in_their_module() {
     let found = files.iter().flat_map(|(path, text)| violations(path, text));
     let found: Vec<String> = found.collect();
     assert!(found.is_empty(), "\n{}", found.join("\n"));
+}
+
+#[test]
+fn a_module_with_children_is_a_folder_with_mod_rs() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut files = Vec::new();
+    rust_files(&root, &mut files);
+    files.retain(|file| file.with_extension("").is_dir());
+    assert_eq!(files, Vec::<PathBuf>::new());
 }
 
 #[test]
@@ -225,7 +234,7 @@ fn misplaced_crates_prints_and_unsafe_are_found() {
             "#[derive(clap::Args)] struct A; fn a() { println!() }",
         ),
         ("main.rs", "fn main() { eprintln!() }"),
-        ("retry.rs", "use backoff::backoff::Backoff;"),
+        ("retry/mod.rs", "use backoff::backoff::Backoff;"),
         (
             "weaviate/sink.rs",
             "fn write() { writeln!(out); self.clap(); print(); }",

@@ -1,6 +1,6 @@
 //! The small tenants of a server with a long round trip wait together, and every rule of their jobs still holds.
 //!
-//! The rules of a single page are tested beside `weaviate/read/source/small_tenants.rs`.
+//! The rules of a single page are tested beside `weaviate/read/source/small_tenants/mod.rs`.
 
 mod costs;
 mod sweep;
