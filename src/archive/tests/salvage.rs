@@ -142,8 +142,9 @@ fn a_truncated_document_gives_all_objects_before_its_end() {
         ] {
             fs::write(&path, &bytes[..kept]).unwrap();
             let (salvaged, objects, _) = saved(&path);
-            assert!(salvaged.objects >= least, "{codec:?} {kept}: {salvaged:?}");
-            assert_eq!(salvaged.lost, Some(COUNT - salvaged.objects));
+            let count = objects.len() as u64;
+            assert!(count >= least, "{codec:?} {kept}: {salvaged:?}");
+            assert_eq!(salvaged.lost, Some(COUNT - count));
             assert_of(&objects, &all);
         }
     }
@@ -176,7 +177,7 @@ fn an_unfinished_archive_gives_what_was_written() {
         drop(sink);
         let (salvaged, found, _) = saved(&unfinished.staging_location().path());
         assert_eq!(
-            (salvaged.lost, salvaged.objects),
+            (salvaged.lost, found.len() as u64),
             (None, COUNT),
             "{format:?} {codec:?}"
         );

@@ -493,7 +493,7 @@ mod tests {
 
     #[test]
     fn without_a_file_there_are_no_profiles() {
-        let (profile, names) = read(
+        let (profile, names) = load_profile_and_names(
             Path::new("/nonexistent/x.toml"),
             "a",
             &Environment::default(),
