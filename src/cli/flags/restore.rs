@@ -336,6 +336,9 @@ pub(crate) fn check_renames(names: &[String], archives: usize) -> Result<()> {
 pub(super) fn expand_archives(typed: &[String], from: Option<&str>) -> Result<Vec<String>> {
     let Some(from) = from else {
         let files = values::expand_files(typed)?;
+        if files.is_empty() && !typed.is_empty() {
+            return Err(values::empty_list_error("archives"));
+        }
         return files.iter().map(|file| parse_archive_path(file)).collect();
     };
     destination(from)?;

@@ -117,6 +117,16 @@ fn verify_without_an_argument_checks_the_newest_archive_of_each_collection() {
 }
 
 #[test]
+fn an_empty_list_of_archives_is_refused() {
+    let world = filled(&["Lamps"]);
+    std::fs::write(world.path().join("list"), "# nothing\n").unwrap();
+    for command in ["col verify @list", "col restore @list --resume"] {
+        let refused = world.run(command).exits(Exit::Usage);
+        refused.assert_says("the list of archives is empty");
+    }
+}
+
+#[test]
 fn a_pattern_skips_pruned_archives_but_no_unfinished_one() {
     let world = filled(&["Lamps"]);
     let backup = "col backup Lamps -o n --format jsonl";
