@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::archive::short_name;
-use crate::catalog::{self, Choice, split_collection_from_archive_name};
+use crate::catalog::{self, Choice, Obstacle, split_collection_from_archive_name};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::inventory::archived::Archived;
 use crate::inventory::listing::{no_archives_error, unknown_collection_error};
@@ -198,15 +198,27 @@ pub(crate) fn find_newest_archives(session: &Session, from: &Path) -> Result<New
     stock.listing.warn_of_unusable_archives(session);
     let mut newest = NewestArchives::default();
     let choices = catalog::choose_archives_for_each_server(&stock.holdings);
-    for chosen in choices.iter().flat_map(|it| it.collections.values()) {
+    let all = choices
+        .iter()
+        .flat_map(|choice| choice.collections.values().map(move |it| (choice, it)));
+    for (choice, chosen) in all {
+        let name = chosen.collection.to_owned();
         let Some(last) = chosen
             .archives
             .last()
             .map(|at| &stock.holdings.archives[*at])
         else {
+            // An archive that is lost fails the check, but one that was never written does not.
+            if choice.obstacle_to_restore(chosen) == Some(Obstacle::NoArchive) {
+                let error = Error::new(Kind::NotFound, format!("there is no archive of `{name}`"));
+                let names = std::slice::from_ref(&name);
+                let error = as_loss_of_last_archive(session, from, names, error);
+                if error.kind() == Kind::Difference {
+                    newest.failures.push((name, error));
+                }
+            }
             continue;
         };
-        let name = chosen.collection.to_owned();
         let word = format!("latest:{name}");
         let entry = match stock.find_and_judge_named_archive(session, &word, &mut newest.stand_ins)
         {
@@ -217,7 +229,16 @@ pub(crate) fn find_newest_archives(session: &Session, from: &Path) -> Result<New
                 if matches!(error.kind(), Kind::NotFound | Kind::Usage)
                     && last.could_be_opened() =>
             {
-                &last.entry
+                if let Some(place) = chosen.newest
+                    && let Some(older) = stock.older_copy(choice, chosen, place, None)
+                {
+                    let entry = stock.holdings.entry_of_archive(place);
+                    let path = stock.storage.path(&entry.file);
+                    newest.stand_ins.older_copies.insert(path, older);
+                    entry
+                } else {
+                    &last.entry
+                }
             }
             Err(error) => {
                 let names = std::slice::from_ref(&name);

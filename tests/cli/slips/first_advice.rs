@@ -88,6 +88,31 @@ fn the_dry_run_of_a_resume_names_its_job() {
 }
 
 #[test]
+fn verify_without_an_argument_notices_missing_archives() {
+    let world = filled(&["Lamps", "Orders"]);
+    world.run("col backup --all -o n").succeeds();
+    let mut archives = world.archives("n").into_iter();
+    let orders = archives.find(|it| it.starts_with("Orders")).unwrap();
+    std::fs::remove_file(world.path().join("n").join(orders)).unwrap();
+    let checked = world.run("col verify --from n").exits(Exit::Difference);
+    checked.assert_says("no older archive is left");
+
+    let backup = |label: &str| {
+        let command = format!("col backup Lamps -o shared --cluster-label {label}");
+        world.run(&command).succeeds().path()
+    };
+    backup("one");
+    backup("two");
+    let newest = backup("one");
+    world.run("col verify --from shared").succeeds();
+    std::fs::remove_file(world.path().join(newest)).unwrap();
+    let checked = world
+        .run("col verify --from shared")
+        .exits(Exit::Difference);
+    checked.assert_says("the newest archive of `Lamps` is lost");
+}
+
+#[test]
 fn verify_without_an_argument_checks_the_newest_archive_of_each_collection() {
     let world = filled(&["Lamps", "Orders"]);
     use_profile(&world, "keep_last = 5");
