@@ -18,6 +18,7 @@ use crate::error::{Error, Kind, Result};
 use crate::inventory::{self, ChosenArchives, StandIns};
 use crate::job::Verdict;
 use crate::printed;
+use crate::recorded::RecordedJob;
 use crate::session::{Session, Unfinished};
 
 pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<CommandOutcome> {
@@ -153,8 +154,9 @@ async fn archives_of_unfinished_job(
         .map_err(|error| {
             let id = &earlier.job.job;
             error.with_hint(format!(
-                "job {id} is unfinished; finish it with `{}`, then run this command again",
-                printed::jobs_resume(&id)
+                "job {id} is unfinished; finish it with `{}`{}, then run this command again",
+                printed::jobs_resume(&id),
+                RecordedJob::of(&earlier.job).loss_remark()
             ))
         })?;
 

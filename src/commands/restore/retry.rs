@@ -58,8 +58,9 @@ impl RestoreOperation<'_> {
         }
         let id = &earlier.state.job;
         let hint = format!(
-            "run `{}` or `{}` first",
+            "run `{}`{} or `{}` first",
             printed::jobs_resume(&id),
+            RecordedJob::of(&earlier.state).loss_remark(),
             printed::jobs_cancel(&id)
         );
         Err(earlier.unfinished_job_error(self.session).with_hint(hint))

@@ -56,8 +56,9 @@ fn missing_archive_error(job: &State, path: &Path) -> Error {
     let id = &job.job;
     let path = path.display();
     let mut hint = format!(
-        "job {id} is unfinished and needs `{path}`: put it back and run `{}`, or end the job with `{}`",
+        "job {id} is unfinished and needs `{path}`: put it back and run `{}`{}, or end the job with `{}`",
         printed::jobs_resume(id),
+        RecordedJob::of(job).loss_remark(),
         printed::jobs_cancel(id)
     );
     if RecordedJob::of(job).kind() != ExactKind::Drill {

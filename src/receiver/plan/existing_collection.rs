@@ -153,8 +153,9 @@ impl TargetPlan {
             .with_remedy(
                 Remedy::FinishOtherJob,
                 format!(
-                    "finish it with `{}`, or end it with `{}`, which keeps the collection{}",
+                    "finish it with `{}`{}, or end it with `{}`, which keeps the collection{}",
                     printed::jobs_resume(&job),
+                    RecordedJob::of(&state).loss_remark(),
                     printed::jobs_cancel(&job),
                     clause_for_moved_archive(&state)
                 ),
