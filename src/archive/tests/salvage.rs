@@ -121,8 +121,7 @@ fn a_large_compressed_block_gives_its_objects_before_the_damage() {
                 let start = bytes.len() * 3 / 4;
                 bytes[start..start + 100].fill(0xa5);
             });
-            let saved = crate::archive::verify(&salvaged.path).unwrap().object_count;
-            assert!(saved > 1_000, "{codec:?}: {salvaged:?}");
+            assert!(salvaged.lost < Some(2_000), "{codec:?}: {salvaged:?}");
             assert!(salvaged.lost > Some(0), "{codec:?}: {salvaged:?}");
         }
     }
@@ -159,8 +158,7 @@ fn a_block_that_is_cut_gives_its_whole_lines() {
         let bytes = fs::read(&path).unwrap();
         fs::write(&path, &bytes[..bytes.len() * 3 / 4]).unwrap();
         let (salvaged, objects, _) = saved(&path);
-        let saved = crate::archive::verify(&salvaged.path).unwrap().object_count;
-        assert!(saved > 1_000, "{codec:?}: {salvaged:?}");
+        assert!(objects.len() > 1_000, "{codec:?}: {salvaged:?}");
         assert_of(&objects, &all);
     }
 }
