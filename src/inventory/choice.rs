@@ -151,13 +151,15 @@ impl Chooser<'_> {
     }
 
     /// Warns if a backup that started in the minute of `--at` is not used. Lists show only that minute, which as the
-    /// value of `--at` is a time before the backup.
+    /// value of `--at` is a time before the backup. A time with seconds does not mean a backup that started after it.
     fn warn_of_narrowly_excluded_backup(&self) {
         let Some(until) = self.until else { return };
         let holdings = &self.stock.holdings;
-        let is_meant = |cluster: &str, started| {
+        let is_whole_minute = until.as_second() % 60 == 0;
+        let is_meant = |cluster: &str, started: Timestamp| {
             self.server.is_none_or(|it| it == cluster)
                 && format_to_minute(started) == format_to_minute(until)
+                && (is_whole_minute || started <= until)
         };
         let archives = holdings.archives.iter().filter(|archive| {
             archive.is_usable_for_restore()
