@@ -104,6 +104,27 @@ impl Holdings {
         Timestamp::from_second(last.as_second().checked_add(1)?).ok()
     }
 
+    /// The usable archive of `collection` that goes with the archive at index `place`: that of the same run, or else the
+    /// one of the same server that is nearest in time. Of two that are equally near, it is the older one.
+    pub fn companion_of_archive(&self, place: usize, collection: &str) -> Option<&Entry> {
+        let own = self.entry_of_archive(place);
+        let run = self.timeline.run_that_made_archive(place);
+        let candidates = (0..self.archives.len()).filter(|at| {
+            let entry = self.entry_of_archive(*at);
+            entry.collection == collection
+                && entry.cluster == own.cluster
+                && self.archives[*at].is_usable_for_restore()
+        });
+        let nearest = candidates.min_by_key(|at| {
+            let is_of_same_run = run.is_some() && self.timeline.run_that_made_archive(*at) == run;
+            let started = self.entry_of_archive(*at).timestamp;
+            let distance = started.as_second().abs_diff(own.timestamp.as_second());
+            let order = self.timeline.chronological_sort_key_of_archive(*at);
+            (!is_of_same_run, distance, order)
+        });
+        nearest.map(|at| self.entry_of_archive(at))
+    }
+
     /// The entry of the archive with the index `place`.
     pub fn entry_of_archive(&self, place: usize) -> &Entry {
         &self.archives[place].entry

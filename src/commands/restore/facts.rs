@@ -50,7 +50,7 @@ pub(super) struct MemberFacts {
     pub dangling: u64,
     /// The collections without tenants that lack objects to which refused references point.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missing_targets: Vec<String>,
+    pub missing_targets: Vec<MissingTargets>,
 
     pub aliases: Option<SkippedAliases>,
     #[serde(flatten)]
@@ -69,6 +69,14 @@ pub(super) struct MemberFacts {
     /// The existing tenants that a merge has not changed, and that have fewer objects than their holders.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub dwindled: BTreeSet<String>,
+}
+
+/// A collection without tenants that lacks objects to which refused references point.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct MissingTargets {
+    pub collection: String,
+    /// The path of its archive that goes with the restored one, if one was found.
+    pub archive: Option<String>,
 }
 
 /// What has become of the objects that `--replace` was to delete.

@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::commands::restore::collection_restore::CollectionRestore;
+use crate::commands::restore::facts::MissingTargets;
 use crate::error::{Kind, Result};
+use crate::inventory::DestinationContents;
 use crate::model::{Beacon, CollectionName, Key, ObjectId, Tenant};
 use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::receiver::Contents;
-use crate::session::pipes;
+use crate::session::{pipes, run_on_blocking_thread};
 use crate::weaviate::Collection;
 
 /// The number of a collection's targets that are looked up at most. One that is missing justifies the advice.
@@ -49,13 +51,13 @@ fn parse_target(beacon: &str) -> Option<(CollectionName, ObjectId)> {
 }
 
 impl CollectionRestore<'_> {
-    /// Writes a file with the ids of the `targets` for each shared collection in which some are missing. Returns the
-    /// names of these collections, in the order of the files' numbers.
+    /// Writes a file with the ids of the `targets` for each shared collection in which some are missing. Returns these
+    /// collections, in the order of the files' numbers.
     pub(super) async fn save_missing_targets(
         &self,
         targets: UnlinkedTargets,
-    ) -> Result<Vec<String>> {
-        let mut names = Vec::new();
+    ) -> Result<Vec<MissingTargets>> {
+        let mut saved = Vec::new();
         for (name, ids) in targets.0 {
             // The advised command would not fill a collection that has a new name.
             if self.target.renames.name(name.as_str()) != name.as_str() {
@@ -67,11 +69,39 @@ impl CollectionRestore<'_> {
                 _ => continue,
             }
             let lines = String::from_iter(ids.iter().map(|id| id.to_string() + "\n"));
-            let file = self.missing_targets_file_name(names.len());
+            let file = self.missing_targets_file_name(saved.len());
             self.target.folder.save_file(&file, lines.as_bytes())?;
-            names.push(name.to_string());
+            saved.push(MissingTargets {
+                collection: name.to_string(),
+                archive: self.find_companion_archive(&name).await?,
+            });
         }
-        Ok(names)
+        Ok(saved)
+    }
+
+    /// The path of the archive of the collection `name` that goes with the restored archive and lies beside it. `None` if
+    /// there is none, or if the folder cannot be read, which must not fail the restore.
+    async fn find_companion_archive(&self, name: &CollectionName) -> Result<Option<String>> {
+        let path = &self.request.archive;
+        if !self.archive.is_ours() || pipes::is_received(self.session, path) {
+            return Ok(None);
+        }
+        let path = printed::absolute(path);
+        let Some(folder) = Path::new(&path).parent().map(Path::to_path_buf) else {
+            return Ok(None);
+        };
+        let session = self.session.clone();
+        let read = move || DestinationContents::read(&session, &folder);
+        let stock = match run_on_blocking_thread(read).await {
+            Ok(stock) => stock,
+            Err(error) if error.kind() == Kind::Interrupted => return Err(error),
+            Err(_) => return Ok(None),
+        };
+
+        let holdings = &stock.holdings;
+        let restored = stock.index_of_archive(&self.archive);
+        let companion = restored.and_then(|at| holdings.companion_of_archive(at, name.as_str()));
+        Ok(companion.map(|entry| printed::absolute(&stock.storage.path(&entry.file))))
     }
 
     async fn is_shared_and_lacks_any(
@@ -100,19 +130,17 @@ impl CollectionRestore<'_> {
 
     /// One sentence for each of the collections that [`Self::save_missing_targets`] has returned, with the command that
     /// restores its missing objects and changes no other.
-    pub(super) fn advice_on_missing_targets(&self, names: &[String]) -> Vec<String> {
-        let archive = &self.request.archive;
-        let has_neighbours = self.archive.is_ours() && !pipes::is_received(self.session, archive);
-        let from = match Path::new(&printed::absolute(archive)).parent() {
-            Some(folder) if has_neighbours => Flag::From(folder.display().to_string()),
-            _ => Flag::Open("from", "DEST"),
-        };
-        let advise = |(position, name): (usize, &String)| {
+    pub(super) fn advice_on_missing_targets(&self, all: &[MissingTargets]) -> Vec<String> {
+        let advise = |(position, missing): (usize, &MissingTargets)| {
+            let name = &missing.collection;
+            let restore = match &missing.archive {
+                Some(path) => PrintedCommand::of(Verb::Restore, path),
+                None => PrintedCommand::of(Verb::Restore, name)
+                    .with([Flag::Open("at", "TIME"), Flag::Open("from", "DEST")]),
+            };
             let file = self.missing_targets_file_name(position);
             let file = printed::absolute(&self.target.folder.path().join(file));
-            let restore = PrintedCommand::new(Verb::Restore).with([
-                Flag::Latest(vec![name.clone()]),
-                from.clone(),
+            let restore = restore.with([
                 Flag::Merge,
                 Flag::on_conflict("skip"),
                 Flag::Ids(format!("@{file}")),
@@ -122,6 +150,6 @@ impl CollectionRestore<'_> {
                 "`{name}` lacks objects that these references point to; before a retry, run `{restore}`"
             )
         };
-        names.iter().enumerate().map(advise).collect()
+        all.iter().enumerate().map(advise).collect()
     }
 }

@@ -3,6 +3,8 @@
 use std::path::Path;
 
 use elysiactl::sandbox::{Activity, sample_id};
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
 use serde_json::json;
 use support::program::{Exit, Moment, World};
 
@@ -19,7 +21,8 @@ fn interrupt(world: &World, words: &str, request: (&str, &str)) -> String {
 }
 
 /// A backup of `Document`, and of `Chunk`, whose tenant `globex` refers to three documents. The tenant is deleted.
-fn deleted_customer() -> World {
+/// `backups` are the commands that save them.
+fn deleted_customer(backups: &[&str]) -> World {
     let world = filled(&["Document"]);
     let of = json!({"name": "of", "dataType": ["Document"]});
     let schema =
@@ -37,9 +40,41 @@ fn deleted_customer() -> World {
         "batch/objects",
         &json!({"objects": objects}),
     );
-    world.run("col backup --all").succeeds();
+    for backup in backups {
+        world.run(backup).succeeds();
+    }
     world.store().remove_tenant("Chunk", "globex");
     world
+}
+
+/// Deletes two documents that the customer refers to, and one other.
+fn delete_documents(world: &World) {
+    for nth in [0, 1, 7] {
+        let id = sample_id("Document", 1, nth);
+        world.store().put("Document", "", id, None);
+    }
+}
+
+/// The path of the only archive of a collection.
+fn only_archive(world: &World, collection: &str) -> String {
+    let mut names = world.archives("backups");
+    names.retain(|it| it.starts_with(collection));
+    assert_eq!(names.len(), 1, "{names:?}");
+    format!("backups/{}", names[0])
+}
+
+/// Runs a `restore` of the customer that lacks documents, and then the two commands that it prints, in their order.
+#[track_caller]
+fn restore_and_follow_advice(world: &World, restore: &str) {
+    let said = world.run(restore).exits(Exit::Incomplete).stderr;
+    let (_, advice) = said.split_once("`Document` lacks objects").expect(&said);
+    let documents = printed(advice, "col restore");
+    let retry = printed(advice, "col restore --retry-rejects");
+
+    world.run(&format!("{documents} --force")).succeeds();
+    assert_eq!(world.store().count("Document"), 9);
+    let retried = world.run(&retry).succeeds();
+    retried.assert_has_words("references are now complete in 2 objects");
 }
 
 const RESTORE_CUSTOMER: &str =
@@ -47,31 +82,53 @@ const RESTORE_CUSTOMER: &str =
 
 #[test]
 fn missing_shared_objects_are_restored_before_the_retry() {
-    let world = deleted_customer();
-    for nth in [0, 1, 7] {
-        world
-            .store()
-            .put("Document", "", sample_id("Document", 1, nth), None);
-    }
-    let said = world.run(RESTORE_CUSTOMER).exits(Exit::Incomplete).stderr;
-    let documents = printed(&said, "col restore --latest Document");
-    let retry = printed(&said, "col restore --retry-rejects");
-    assert!(
-        said.find("--latest Document") < said.find("--retry-rejects"),
-        "{said}"
-    );
-
-    world.run(&format!("{documents} --force")).succeeds();
-    assert_eq!(world.store().count("Document"), 9);
-    let retried = world.run(&retry).succeeds();
-    retried.assert_has_words("references are now complete in 2 objects");
+    let world = deleted_customer(&["col backup Chunk", "col backup Document"]);
+    delete_documents(&world);
+    restore_and_follow_advice(&world, RESTORE_CUSTOMER);
     world.run("col verify latest:Chunk --live").succeeds();
 }
 
 #[test]
+fn missing_shared_objects_do_not_come_from_a_backup_after_their_deletion() {
+    let world = deleted_customer(&["col backup --all"]);
+    let chunks = only_archive(&world, "Chunk");
+    delete_documents(&world);
+    world.run("col backup Document").succeeds();
+    let restore = format!("{RESTORE_CUSTOMER} --use-archive {chunks}");
+    restore_and_follow_advice(&world, &restore);
+}
+
+#[test]
+fn without_an_archive_of_the_shared_objects_their_time_and_place_are_left_open() {
+    let world = deleted_customer(&["col backup Chunk"]);
+    delete_documents(&world);
+    let ended = world.run(RESTORE_CUSTOMER).exits(Exit::Incomplete);
+    ended.assert_has_words("col restore Document --at <TIME> --from <DEST> --merge");
+}
+
+#[test]
 fn a_customer_whose_shared_objects_exist_needs_no_other_restore() {
-    let ended = deleted_customer().run(RESTORE_CUSTOMER).succeeds();
-    assert!(!ended.has("--latest Document"), "{ended:#?}");
+    let world = deleted_customer(&["col backup --all"]);
+    let ended = world.run(RESTORE_CUSTOMER).succeeds();
+    assert!(!ended.has("`Document` lacks objects"), "{ended:#?}");
+}
+
+#[test]
+fn a_time_with_seconds_gets_no_warning_of_a_backup_that_began_after_it() {
+    let world = filled(&["Lamps"]);
+    world.run("col backup Lamps").succeeds();
+    let archive = only_archive(&world, "Lamps");
+    let started = DateTime::strptime("backups/Lamps_full_%Y%m%d_%H%M%S.json", &archive).unwrap();
+    let warns = |time: DateTime| {
+        let ended = world.run(&format!("col restore Lamps --name Copy --at {time}"));
+        ended.exits(Exit::NotFound).has("to use it, pass --at")
+    };
+    assert!(warns(started));
+    // In the first second of a minute, the time is that of a list.
+    assert_eq!(
+        warns(started - SignedDuration::from_secs(1)),
+        started.second() == 1
+    );
 }
 
 #[test]
