@@ -7,6 +7,7 @@ OBJECTS_TTL_DELETE_SCHEDULE that does not come during the run, such as `0 0 29 2
 
 import os
 import random
+import signal
 import subprocess
 import sys
 import tempfile
@@ -17,6 +18,7 @@ from server import Server, arguments
 
 NAME = "Deletions"
 STANDBY = "DeletionsStandby"
+COPY = "DeletionsCopy"
 KEPT = 40
 DELETED = 1500
 LIFETIME_SECONDS = 8
@@ -30,11 +32,13 @@ class Scene:
         self.folder = folder
         self.server = Server(options.url)
 
+    def command(self, *words):
+        places = ["--url", self.options.url, "--grpc-url", self.options.grpc_url, "--state-dir", f"{self.folder}/state"]
+        return [os.path.abspath(self.options.program), *words, *places]
+
     def run(self, *words):
         """Runs the program, requires exit code 0, and returns the last line of its output."""
-        places = ["--url", self.options.url, "--grpc-url", self.options.grpc_url, "--state-dir", f"{self.folder}/state"]
-        command = [os.path.abspath(self.options.program), *words, *places]
-        ended = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+        ended = subprocess.run(self.command(*words), cwd=self.folder, capture_output=True, text=True, check=False)
         assert ended.returncode == 0, (words, ended.returncode, ended.stderr)
         return ended.stdout.strip().rpartition("\n")[2]
 
@@ -121,6 +125,48 @@ def sync(scene):
     return answers, {id_of(number) for number in range(KEPT)}
 
 
+def follow_deletions(scene, flag):
+    """Deletes most objects of inactive tenants that a copy with this `flag` has already copied."""
+    tenants = ["a", "b", "c"]
+    scene.server.send("DELETE", f"/v1/schema/{COPY}")
+    scene.create([*tenants, "z"])
+    for tenant in tenants:
+        scene.write(range(KEPT, KEPT + DELETED), tenant)
+        scene.write(range(KEPT), tenant)
+    scene.write(range(2 * DELETED), "z")
+    scene.set_state(tenants, "COLD")
+    command = scene.command("col", "copy", NAME, COPY, flag, "--activate-tenants", "--force", "--workers", "1")
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as copy:
+        # One worker copies the tenants in order, so the others are complete when `z` gets its first object.
+        while copy.poll() is None and scene.server.send("GET", f"/v1/objects/{COPY}/{id_of(0)}?tenant=z")[0] != 200:
+            time.sleep(0.05)
+        copy.send_signal(signal.SIGSTOP)
+        try:
+            scene.set_state(tenants, "HOT")
+            match = {"class": NAME, "where": {"path": ["n"], "operator": "GreaterThanEqual", "valueInt": KEPT}}
+            for tenant in tenants:
+                scene.server.call("DELETE", f"batch/objects?tenant={tenant}", {"match": match})
+            scene.set_state(tenants, "COLD")
+        finally:
+            copy.send_signal(signal.SIGCONT)
+        _, messages = copy.communicate()
+    assert copy.returncode == 0, (flag, copy.returncode, messages)
+    states = {tenant["name"]: tenant["activityStatus"] for tenant in scene.server.call("GET", f"schema/{COPY}/tenants")}
+    assert states == dict.fromkeys(tenants, "COLD") | {"z": "HOT"}, states
+    scene.set_state(tenants, "HOT", COPY)
+    answers = [scene.search(tenant, COPY) for tenant in tenants]
+    scene.server.call("DELETE", f"schema/{COPY}")
+    return answers, {id_of(number) for number in range(KEPT)}
+
+
+def catch_up(scene):
+    return follow_deletions(scene, "--catch-up")
+
+
+def cut_over(scene):
+    return follow_deletions(scene, "--block-writes")
+
+
 def expiry(scene):
     """Restores a collection of which half had expired. Returns what a search finds, and what it found in the source."""
     settings = {"enabled": True, "deleteOn": "_creationTimeUnix", "defaultTtl": LIFETIME_SECONDS, "filterExpiredObjects": True}
@@ -138,7 +184,7 @@ def expiry(scene):
 
 
 def main():
-    parts = {part.__name__: part for part in (replace, clear, sync, expiry)}
+    parts = {part.__name__: part for part in (replace, clear, sync, catch_up, cut_over, expiry)}
     parser = arguments(__doc__)
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     options = parser.parse_args()

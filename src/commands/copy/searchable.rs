@@ -28,9 +28,20 @@ const PAGE: Budget = Budget::of(1_000, 4 << 20);
 const BY_ID: usize = 100;
 
 impl CollectionCopy<'_> {
+    /// Makes sure that searches in the target find the objects that were copied so far, and those that the job's
+    /// deletions have left in inactive tenants.
+    pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+        self.make_copied_objects_searchable(job, facts).await?;
+        self.target.make_thinned_tenants_searchable().await
+    }
+
     /// Waits until searches in the target find the objects that were copied so far, and has missed objects indexed
     /// again.
-    pub(super) async fn make_searchable(&self, job: &Job, facts: &MemberFacts) -> Result<()> {
+    pub(super) async fn make_copied_objects_searchable(
+        &self,
+        job: &Job,
+        facts: &MemberFacts,
+    ) -> Result<()> {
         let state = self.target.folder.state()?;
         let copied = CopiedObjects {
             catches_up: CATCH_UP.is_in(&state) || recorded_write_block_settings(&state)?.is_some(),

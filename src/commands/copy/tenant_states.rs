@@ -64,7 +64,8 @@ impl CollectionCopy<'_> {
         Ok(unused)
     }
 
-    /// Returns the states that the end of the job must still give to tenants of the target.
+    /// Returns the states that the end of the job must still give to tenants of the target. It first makes the thinned
+    /// ones searchable that are to be inactive.
     pub(super) async fn remaining_tenant_states(
         &self,
         facts: &MemberFacts,
@@ -77,6 +78,11 @@ impl CollectionCopy<'_> {
             return self.tenants_to_create(facts);
         }
         let unused = self.activate_tenants_in_use(facts).await?;
+        // A thinned tenant may have fallen asleep in the source since the last pass.
+        let mut thinned = Vec::from_iter(self.target.thinned_tenants()?);
+        thinned.retain(|it| unused.contains(it));
+        self.allow_deactivation(facts, &thinned)?;
+        self.target.make_thinned_tenants_searchable().await?;
         Ok(pair_tenants_with_status(unused, TenantStatus::Cold))
     }
 

@@ -401,14 +401,14 @@ impl InactiveTenants {
         }
     }
 
-    /// Deactivates and activates a borrowed tenant that is idle and stays active only for its witness, so that the server
+    /// Deactivates and activates a managed tenant that is idle and stays active only for its witness, so that the server
     /// loads it again. Does nothing for any other tenant, or if an application has written to this one.
     pub async fn reload_if_kept_for_witness(&self, tenant: &Tenant) -> Result<()> {
         let activated = self.activated.lock().await;
         let activation = activated.as_ref().and_then(|it| it.get(tenant));
         let is_idle = activation.is_some_and(|it| Arc::strong_count(&it.users) == 1);
         let has_witness = self.tenants_holding_identity_witnesses().contains(tenant);
-        if !is_idle || !has_witness || !self.is_borrowed_tenant(tenant) {
+        if !is_idle || !has_witness || !self.manages_tenant(tenant) {
             return Ok(());
         }
         let tenants = BTreeSet::from([tenant.clone()]);

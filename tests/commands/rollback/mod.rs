@@ -13,6 +13,7 @@ mod roles;
 mod settings;
 mod switch;
 mod thinned;
+mod thinned_by_catch_up;
 mod writers;
 
 use std::time::Duration;

@@ -465,9 +465,11 @@ async fn make_last_changes_searchable(
     limit: &BlockLimit,
 ) -> Result<()> {
     let late = "the last changes were not indexed";
-    limit
-        .work(late, erased(rounds.make_searchable(job)))
-        .await?;
+    // The search through whole thinned tenants could outlast the limit, so it is left to the stage after the cut-over.
+    for CatchUp { member, facts, .. } in &rounds.members {
+        let check = erased(member.make_copied_objects_searchable(job, facts));
+        limit.work(late, check).await?;
+    }
     for CatchUp { member, .. } in &rounds.members {
         let mut notes = Vec::new();
         if member.target.search_verdict_with_notes(&mut notes)? != Verdict::Complete {

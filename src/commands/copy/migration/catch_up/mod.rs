@@ -543,6 +543,7 @@ impl<'a> CatchUp<'a> {
         }
         self.copied.set_version_of_keys(keys, Version::Uncertain)?;
         let deleted = if self.member.job_created_target(self.facts)? {
+            self.member.target.record_thinned_tenants(keys)?;
             copier.delete_if_gone_from_source(self.member, keys).await?
         } else {
             Vec::new()
