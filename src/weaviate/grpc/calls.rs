@@ -12,7 +12,9 @@ use crate::sync::erased;
 use crate::weaviate::grpc::status::{
     is_missing_gateway_route, is_unanswered, is_unauthorised, rate_limit_in,
 };
-use crate::weaviate::grpc::{GrpcClient, Method, NextRequestBuilder, PendingCall};
+use crate::weaviate::grpc::{
+    CallBounds, CallSize, GrpcClient, Method, NextRequestBuilder, PendingCall,
+};
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
 use crate::weaviate::http::certificates;
 use crate::weaviate::http::client::Client;
@@ -46,11 +48,26 @@ impl Client {
         method: Method,
         message: Bytes,
     ) -> Result<Bytes> {
+        self.call_of_size(grpc, method, message, CallSize::Any)
+            .await
+    }
+
+    /// Like [`Client::call`], for a call whose `size` is known.
+    pub(in crate::weaviate) async fn call_of_size(
+        &self,
+        grpc: &GrpcClient,
+        method: Method,
+        message: Bytes,
+        size: CallSize,
+    ) -> Result<Bytes> {
         erased(async move {
             if method.timeout_kind() == TimeoutKind::Write {
                 self.run_pre_write_check(false)?;
             }
-            match self.call_with_api_key(grpc, method, message.clone()).await {
+            match self
+                .call_with_api_key(grpc, method, message.clone(), size)
+                .await
+            {
                 Ok(reply) => Ok(reply),
                 Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
             }
@@ -65,7 +82,8 @@ impl Client {
         method: Method,
         message: Bytes,
     ) -> Result<Option<Bytes>> {
-        match self.call_with_api_key(grpc, method, message.clone()).await {
+        let reply = self.call_with_api_key(grpc, method, message.clone(), CallSize::Any);
+        match reply.await {
             Ok(reply) => Ok(Some(reply)),
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
             Err(status) => Err(self.error_for_grpc_status(grpc, &message, &status).await),
@@ -73,17 +91,17 @@ impl Client {
     }
 
     /// Sends a search, or waits for the call `before` that has sent it ahead. Returns the reply, and the pending call
-    /// for the following page if `next` creates its request. A reply of more than `max_bytes` fails as too large.
+    /// for the following page if `next` creates its request.
     pub(in crate::weaviate) async fn call_with_read_ahead(
         &self,
         grpc: &GrpcClient,
         message: Bytes,
         before: Option<PendingCall>,
         next: Option<NextRequestBuilder>,
-        max_bytes: usize,
+        bounds: CallBounds,
     ) -> Result<(Bytes, Option<PendingCall>)> {
         let method = Method::Search;
-        let begin = || grpc.start_call_up_to(method, message.clone(), self.key(), max_bytes);
+        let begin = || grpc.start_call_within(method, message.clone(), self.key(), bounds);
         let pending = before.unwrap_or_else(begin);
         match self
             .await_reply_with_retries(grpc, method, pending, message.clone(), next)
@@ -150,8 +168,10 @@ impl Client {
         grpc: &GrpcClient,
         method: Method,
         message: Bytes,
+        size: CallSize,
     ) -> Result<Bytes, Status> {
-        let pending = grpc.start_call(method, message.clone(), self.key());
+        let bounds = CallBounds::of(size);
+        let pending = grpc.start_call_within(method, message.clone(), self.key(), bounds);
         let replies = self
             .await_reply_with_retries(grpc, method, pending, message, None)
             .await;
@@ -168,12 +188,14 @@ impl Client {
         next: Option<NextRequestBuilder>,
     ) -> ReplyAndNextCall {
         let key = pending.call().key.clone();
-        let max_bytes = pending.call().limit;
+        let bounds = CallBounds {
+            size: pending.call().size,
+            max_reply_bytes: pending.call().limit,
+        };
         let replies = match grpc.await_reply(method, pending, next).await {
             Ok(replies) => replies,
             Err(status) => {
-                erased(self.repeat_refused_call(grpc, method, message, key, max_bytes, status))
-                    .await?
+                erased(self.repeat_refused_call(grpc, method, message, key, bounds, status)).await?
             }
         };
         grpc.is_failing.store(false, Ordering::Relaxed);
@@ -196,11 +218,11 @@ impl Client {
         method: Method,
         message: Bytes,
         key: Option<String>,
-        max_bytes: usize,
+        bounds: CallBounds,
         status: Status,
     ) -> ReplyAndNextCall {
         let send = |method, message| {
-            let pending = grpc.start_call_up_to(method, message, self.key(), max_bytes);
+            let pending = grpc.start_call_within(method, message, self.key(), bounds);
             grpc.await_reply(method, pending, None)
         };
         let mut answer = Err(status);
@@ -239,7 +261,7 @@ impl Client {
     pub(in crate::weaviate) async fn check_grpc(&self, grpc: &GrpcClient) -> Result<()> {
         const SERVING: u64 = 1;
         let reply = match self
-            .call_with_api_key(grpc, Method::Health, Bytes::new())
+            .call_with_api_key(grpc, Method::Health, Bytes::new(), CallSize::Any)
             .await
         {
             Ok(reply) => reply,

@@ -1,6 +1,8 @@
 //! The HTTP/2 connections that all calls share, and their replacement after a failure.
 //!
 //! A lost packet slows down its whole connection, so calls that run at the same time are spread over several.
+//! Small calls gain nothing from that, and share the open ones. Behind a limit on connections, further ones would fail
+//! or keep a write out, and a single retry makes a restore search for every object that it has written.
 //!
 //! A connection can break without any signal, for example if a router drops it or a machine is moved. The only
 //! symptom is a missing reply, and HTTP/2 would send all later calls over the same broken connection. So after a call
@@ -17,6 +19,17 @@ use crate::weaviate::http::connection::Connection;
 
 /// The maximum number of HTTP/2 connections: as many as a job has workers by default for a far server.
 const MAX_CONNECTIONS: usize = 8;
+/// The number of calls that one connection carries before a small call opens another. Gateways allow at least so many at
+/// a time, and let further ones wait.
+const CALLS_PER_SHARED_CONNECTION: usize = 100;
+
+/// How much a call transfers, which decides when it gets another connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::weaviate) enum CallSize {
+    /// It transfers only a few ids.
+    Small,
+    Any,
+}
 
 /// The HTTP/2 connections to one gRPC address, with the settings that are needed to open new ones.
 pub(super) struct ConnectionPool {
@@ -58,8 +71,9 @@ impl ConnectionPool {
         })
     }
 
-    /// The least busy connection, and the number for [`ConnectionPool::reconnect_unless_already_replaced`].
-    pub fn least_busy_connection(&self) -> (Arc<reqwest::Client>, u64) {
+    /// The least busy connection, and the number for [`ConnectionPool::reconnect_unless_already_replaced`]. It is a new
+    /// one if all are too busy for a call of this `size`.
+    pub fn least_busy_connection(&self, size: CallSize) -> (Arc<reqwest::Client>, u64) {
         let mut current = self.current();
         if let Some(http) = current
             .certificate
@@ -67,7 +81,11 @@ impl ConnectionPool {
         {
             current.http = vec![http];
         }
-        let are_busy = current.http.iter().all(|it| Arc::strong_count(it) > 1);
+        let busy_calls = match size {
+            CallSize::Small => CALLS_PER_SHARED_CONNECTION,
+            CallSize::Any => 1,
+        };
+        let are_busy = (current.http.iter()).all(|it| Arc::strong_count(it) > busy_calls);
         if are_busy && current.http.len() < MAX_CONNECTIONS {
             current.http.extend(self.open().ok());
         }
@@ -103,5 +121,27 @@ impl ConnectionPool {
 
     fn current(&self) -> MutexGuard<'_, CurrentConnections> {
         self.current.lock()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of connections that this many calls at the same time use.
+    fn connections_for(calls: usize, size: CallSize) -> usize {
+        let address = "http://localhost:1";
+        let pool = ConnectionPool::new(&Connection::to(address), address, Duration::ZERO, None);
+        let pool = pool.unwrap();
+        let _held = Vec::from_iter((0..calls).map(|_| pool.least_busy_connection(size)));
+        pool.current().http.len()
+    }
+
+    #[test]
+    fn small_calls_open_another_connection_only_beyond_what_a_gateway_allows() {
+        assert_eq!(connections_for(100, CallSize::Small), 1);
+        assert_eq!(connections_for(101, CallSize::Small), 2);
+        assert_eq!(connections_for(3, CallSize::Any), 3);
+        assert_eq!(connections_for(100, CallSize::Any), MAX_CONNECTIONS);
     }
 }

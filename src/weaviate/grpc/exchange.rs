@@ -11,6 +11,7 @@ use reqwest::StatusCode;
 use tonic::{Code, Status};
 
 use super::compression::{AdaptiveCompression, ENCODING_HEADER, decompress_gzip};
+use super::connection::CallSize;
 use super::status::{GATEWAY_STATUS_KEY, rate_limit_in};
 use crate::pipe::{Buffer, Buffers};
 use crate::retry::Route;
@@ -28,11 +29,11 @@ const MESSAGE_PREFIX_BYTES: usize = 5;
 const MAX_RESERVED_BYTES: usize = 16 << 20;
 
 /// The settings of one gRPC call: everything except its message.
-#[derive(Clone)]
 pub(super) struct GrpcCallSettings {
     pub http: Arc<reqwest::Client>,
     /// The number of the connection that the call uses.
     pub line: u64,
+    pub size: CallSize,
     /// The longest time in which no byte moves.
     pub patience: Duration,
     pub url: String,

@@ -27,6 +27,7 @@ mod status;
 mod tunnel;
 
 use compression::AdaptiveCompression;
+pub(super) use connection::CallSize;
 use connection::ConnectionPool;
 use exchange::GrpcCallSettings;
 #[cfg(test)]
@@ -108,6 +109,24 @@ impl Method {
     }
 }
 
+/// What a caller knows about the size of its call. It also holds for each repetition.
+#[derive(Clone, Copy)]
+pub(super) struct CallBounds {
+    pub size: CallSize,
+    /// The call fails as too large if its reply has more bytes.
+    pub max_reply_bytes: usize,
+}
+
+impl CallBounds {
+    /// The bounds of a call of this size whose reply only the server limits.
+    fn of(size: CallSize) -> Self {
+        CallBounds {
+            size,
+            max_reply_bytes: usize::MAX,
+        }
+    }
+}
+
 impl GrpcClient {
     /// Creates the client without sending anything. `limit` is the maximum message size of the server, in bytes.
     pub fn new(connection: &Connection, address: &str, limit: Option<u64>) -> Result<Self> {
@@ -177,8 +196,8 @@ impl GrpcClient {
 
     /// Makes later reads use a new connection.
     pub fn reconnect(&self) {
-        self.reads
-            .reconnect_unless_already_replaced(self.reads.least_busy_connection().1);
+        let (_, line) = self.reads.least_busy_connection(CallSize::Any);
+        self.reads.reconnect_unless_already_replaced(line);
     }
 
     /// Closes all connections for reads but one, each as soon as its calls have ended.
@@ -187,32 +206,32 @@ impl GrpcClient {
     }
 
     fn start_call(&self, method: Method, message: Bytes, key: Option<String>) -> PendingCall {
-        self.start_call_up_to(method, message, key, self.limit)
+        self.start_call_within(method, message, key, CallBounds::of(CallSize::Any))
     }
 
-    /// Starts a call that fails as too large if its reply has more than `max_bytes`.
-    fn start_call_up_to(
+    fn start_call_within(
         &self,
         method: Method,
         message: Bytes,
         key: Option<String>,
-        max_bytes: usize,
+        bounds: CallBounds,
     ) -> PendingCall {
         let over = self.connection_for(method);
-        let (http, line) = over.least_busy_connection();
+        let (http, line) = over.least_busy_connection(bounds.size);
         let call = GrpcCallSettings {
             http,
             line,
+            size: bounds.size,
             patience: over.patience,
             url: format!("{}{}", self.address, method.path()),
             key,
-            limit: self.limit.min(max_bytes),
+            limit: self.limit.min(bounds.max_reply_bytes),
             buffers: self.buffers.clone(),
             link: self.link.clone(),
             throttle: self.throttle.clone(),
             abandoned: self.abandoned.clone(),
         };
-        PendingCall::start(self.network.thread(), call, message)
+        PendingCall::start(self.network.thread(), Arc::new(call), message)
     }
 
     async fn await_reply(

@@ -4,6 +4,8 @@
 //! between threads and parsed, the server would be idle. So the caller can provide a function that creates the next
 //! request. The network thread sends it as soon as the reply has arrived.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
@@ -18,7 +20,8 @@ pub(in crate::weaviate) type NextRequestBuilder = Box<dyn FnOnce(&[u8]) -> Optio
 
 /// A call whose reply was not read yet. Dropping it abandons the call.
 pub(in crate::weaviate) struct PendingCall {
-    call: GrpcCallSettings,
+    /// Shared with the running request, so that the pool counts the call once.
+    call: Arc<GrpcCallSettings>,
     answer: TrackedRequest<AbortOnDropHandle<ReplyAndNextCall>>,
     next: oneshot::Sender<NextRequestBuilder>,
 }
@@ -30,7 +33,7 @@ impl PendingCall {
     /// Sends a message from the thread of `network`.
     pub(super) fn start(
         network: &NetworkThreadHandle,
-        call: GrpcCallSettings,
+        call: Arc<GrpcCallSettings>,
         message: Bytes,
     ) -> Self {
         let (next, mut word) = oneshot::channel::<NextRequestBuilder>();
@@ -79,7 +82,7 @@ impl PendingCall {
 
 fn start_following_call(
     network: &NetworkThreadHandle,
-    call: &GrpcCallSettings,
+    call: &Arc<GrpcCallSettings>,
     reply: &[u8],
     next: NextRequestBuilder,
 ) -> Option<PendingCall> {

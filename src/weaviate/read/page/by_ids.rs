@@ -10,7 +10,7 @@ use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::grpc::{GrpcClient, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::RestPage;
-use crate::weaviate::read::page::{ObjectDataLocation, ReadPage, ReadPlan};
+use crate::weaviate::read::page::{ObjectDataLocation, ReadPage, ReadPlan, size_of_search};
 use crate::weaviate::read::search_page::{
     GrpcSearchPage, RequestedParts, add_id_filter, with_id_filter,
 };
@@ -106,8 +106,9 @@ impl Client {
         };
         let mut search = request.encode_grpc_search(RequestedParts::Keys).to_vec();
         add_id_filter(&mut search, keys.iter().flat_map(|key| key.id.spellings()));
-        let reply = self.call(grpc, Method::Search, search.into()).await?;
-        Ok(GrpcSearchPage::parse(reply, tenant)?
+        let size = size_of_search(&request, RequestedParts::Keys);
+        let reply = self.call_of_size(grpc, Method::Search, search.into(), size);
+        Ok(GrpcSearchPage::parse(reply.await?, tenant)?
             .keys()
             .cloned()
             .collect())

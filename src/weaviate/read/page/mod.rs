@@ -15,13 +15,16 @@ use crate::model::{DataType, Definition, Key, PropertyType, TOO_DEEP};
 use crate::pipe::{Reject, Visit, Walk};
 use crate::sync::erased;
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::grpc::{GrpcClient, Method};
+use crate::weaviate::grpc::{CallBounds, CallSize, GrpcClient, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::client::requests::{ANY_REPLY_BYTES, MAX_SAMPLE_BYTES};
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::read_ahead::{NextPageRequest, ReadAhead};
 use crate::weaviate::read::search_page::{GrpcSearchPage, PropertyBuffers, RequestedParts};
+
+/// The most keys that a search may ask for as a small call.
+const MAX_KEYS_OF_SMALL_CALL: u32 = 1_024;
 
 /// The requested parts of each object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,6 +113,15 @@ fn is_exact_over_grpc(property: &PropertyType) -> bool {
     )
 }
 
+/// The size of the call that searches for these `parts` of a page.
+fn size_of_search(request: &PageRequest<'_>, parts: RequestedParts) -> CallSize {
+    if parts == RequestedParts::Keys && request.limit <= MAX_KEYS_OF_SMALL_CALL {
+        CallSize::Small
+    } else {
+        CallSize::Any
+    }
+}
+
 impl Client {
     /// Reads a page according to the plan. It fails as too large if a reply has more than `max_bytes`.
     pub(in crate::weaviate) async fn read_page(
@@ -171,7 +183,11 @@ impl Client {
         let (before, follow) = read_ahead.take_prefetched_and_plan_next(request, parts);
         let next = follow.clone().map(NextPageRequest::into_request_builder);
         let message = request.encode_grpc_search(parts);
-        let turn = self.call_with_read_ahead(grpc, message, before, next, max_bytes);
+        let bounds = CallBounds {
+            size: size_of_search(request, parts),
+            max_reply_bytes: max_bytes,
+        };
+        let turn = self.call_with_read_ahead(grpc, message, before, next, bounds);
         let (reply, behind) = turn.await?;
         let page = GrpcSearchPage::parse(reply, request.tenant)?;
         read_ahead.store_prefetched(follow, &page, behind);

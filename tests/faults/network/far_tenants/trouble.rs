@@ -133,6 +133,22 @@ fn a_limit_on_connections_meets_only_one_group() {
 
 #[test]
 #[ignore = "thorough"]
+fn the_look_before_a_batch_leaves_a_connection_for_the_write() {
+    let world = world_of_small(12);
+    world.run("col backup Article").succeeds();
+    world.move_far_away();
+    let looks = Crowd::of(&world, "GET", "/v1/objects?class=Copy&limit=1&");
+    let relay = Relay::limited(&world.sandbox.grpc_url(), 4, Surplus::IsClosed);
+
+    let ended = world.run(&format!("{RESTORE} --grpc-url {}", relay.url));
+    let ended = ended.succeeds();
+    assert!(looks.most_requests() > 4, "{}", looks.most_requests());
+    assert!(relay.connections() <= 4, "{ended:#?}");
+    world.assert_equal("Article", "Copy");
+}
+
+#[test]
+#[ignore = "thorough"]
 fn the_limit_of_the_server_on_queries_costs_no_reply_and_is_no_outage() {
     let world = world_of_small(32).far_away();
     let refusal = Rule::new("GET", GROUPED, When::Nth(1..=4), too_many_queries());
