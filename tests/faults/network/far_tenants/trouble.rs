@@ -134,14 +134,15 @@ fn a_limit_on_connections_meets_only_one_group() {
 #[test]
 #[ignore = "thorough"]
 fn the_look_before_a_batch_leaves_a_connection_for_the_write() {
-    let world = world_of_small(12);
-    world.run("col backup Article").succeeds();
+    let world = world_of_small(30);
+    world.run("col backup Article --batch-size 100").succeeds();
     world.move_far_away();
-    let looks = Crowd::of(&world, "GET", "/v1/objects?class=Copy&limit=1&");
+    // The look before the first batch uses REST, because only a write confirms gRPC.
+    let looks = crowd_from(&world, "GET", "/v1/objects?class=Copy&limit=1&", 20);
     let relay = Relay::limited(&world.sandbox.grpc_url(), 4, Surplus::IsClosed);
 
-    let ended = world.run(&format!("{RESTORE} --grpc-url {}", relay.url));
-    let ended = ended.succeeds();
+    let restore = format!("{RESTORE} --batch-size 100 --grpc-url {}", relay.url);
+    let ended = world.run(&restore).succeeds();
     assert!(looks.most_requests() > 4, "{}", looks.most_requests());
     assert!(relay.connections() <= 4, "{ended:#?}");
     world.assert_equal("Article", "Copy");
