@@ -127,7 +127,8 @@ def sync(scene):
 
 def follow_deletions(scene, flag):
     """Deletes most objects of inactive tenants that a copy with this `flag` has already copied."""
-    tenants = ["a", "b", "c"]
+    # The fault strikes a tenant only by chance.
+    tenants = ["a", "b", "c", "d", "e", "f"]
     scene.server.send("DELETE", f"/v1/schema/{COPY}")
     scene.create([*tenants, "z"])
     for tenant in tenants:
