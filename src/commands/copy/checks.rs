@@ -518,7 +518,13 @@ impl CollectionCopy<'_> {
 
     /// Looks whether the target's server has restarted, and records what that has done to the copied objects. Returns
     /// true if it has compared both ends for that. Does nothing once applications may have moved to the target.
-    pub async fn check_for_restart(&self, job: &Job, facts: &mut MemberFacts) -> Result<bool> {
+    /// `will_catch_up` is true if a catch-up follows.
+    pub async fn check_for_restart(
+        &self,
+        job: &Job,
+        facts: &mut MemberFacts,
+        will_catch_up: bool,
+    ) -> Result<bool> {
         let target = &self.target;
         if facts.cut_over_result().is_some() || facts.is_alias_switched().is_some() {
             return Ok(false);
@@ -539,7 +545,18 @@ impl CollectionCopy<'_> {
             target.forget_all_stage_progress()?;
         }
 
-        let found = search.writes.take_findings();
+        let mut found = search.writes.take_findings();
+        if will_catch_up {
+            // An interrupted catch-up also leaves objects without their references, and copies them again.
+            let keys = Vec::from_iter(found.undone.iter().cloned());
+            let versions = self.open_source_versions_file()?;
+            let mut versions = versions.reader_for_keys(&keys);
+            for key in &keys {
+                if versions.version_of_key(key)? == Some(Version::Uncertain) {
+                    found.undone.remove(key);
+                }
+            }
+        }
         if self.request.sync.is_some() {
             // A sync refuses a standby that a merge has changed. Its last stage copies these objects again.
             let keys = Vec::from_iter(&found.undone | &found.doubtful);

@@ -106,7 +106,8 @@ impl Copy<'_> {
             Stage::CatchUp | Stage::CutOver | Stage::MakeSearchable
         ) {
             for (member, facts) in &mut group {
-                let checked = erased(member.check_for_restart(job, facts)).await;
+                let will_catch_up = !matches!(stage, Stage::MakeSearchable);
+                let checked = erased(member.check_for_restart(job, facts, will_catch_up)).await;
                 checked.map_err(|error| error.of_member(member.number))?;
             }
         }
@@ -447,7 +448,7 @@ impl Supplier for CollectionCopy<'_> {
                 self.renew_lasting_block().await?;
             }
             facts.changes = Some(erased(self.count_remaining_differences(job, facts)).await?);
-            if erased(self.check_for_restart(job, facts)).await? {
+            if erased(self.check_for_restart(job, facts, false)).await? {
                 // The source may have changed during that long comparison.
                 facts.changes = Some(erased(self.count_remaining_differences(job, facts)).await?);
             }
