@@ -311,9 +311,11 @@ fn a_quantizer_is_trained_and_the_indexes_are_flushed_last() {
     world.store().train("Article");
     let archive = world.run("col backup Article -o trained").succeeds().path();
     let restore = format!("col restore {} --name Copy {SMALL}", archive.display());
+    world.run(&restore.replace("Copy", "Trial")).succeeds();
+    let last_flush = world.sandbox.count(FLUSH.0, FLUSH.1);
     let store = world.store().clone();
     let (tell, told) = std::sync::mpsc::channel();
-    world.at_request(2, FLUSH, move || {
+    world.at_request(last_flush, FLUSH, move || {
         tell.send(store.compressed_shards("Copy")).unwrap()
     });
     world.run(&restore).succeeds();
