@@ -8,6 +8,7 @@ use crate::docs::pages;
 use crate::docs::recipes::read;
 
 #[test]
+#[ignore = "thorough"]
 fn every_page_is_listed_and_printed() {
     let world = World::with_objects(0);
     let list = world.run("help -k").succeeds().stdout;

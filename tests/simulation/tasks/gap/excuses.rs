@@ -56,7 +56,7 @@ const SENTENCES: [(Excuse, &str); 13] = [
     ),
     (
         Excuse::HandedOver,
-        "A job does not check a target again that applications may already use.",
+        "A job does not check a target again that applications may already use,",
     ),
     (
         Excuse::AfterCutOver,
