@@ -19,7 +19,6 @@ fn the_types_that_api_reaches_are_public() {
         type_name::<job::ConflictPolicy>(),
         type_name::<job::JobId>(),
         type_name::<job::JobKind>(),
-        type_name::<job::LaneId>(),
         type_name::<job::Summary>(),
         type_name::<job::Tally>(),
         type_name::<job::Tuning>(),
@@ -33,6 +32,7 @@ fn the_types_that_api_reaches_are_public() {
         type_name::<model::VectorSettings>(),
         type_name::<api::Transport>(),
     ];
+    assert_eq!(type_name::<job::LaneId>(), "u32");
     for name in names {
         assert!(name.contains("elysiactl::"), "{name}");
     }
