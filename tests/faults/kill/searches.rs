@@ -312,7 +312,7 @@ fn a_quantizer_is_trained_and_the_indexes_are_flushed_last() {
     let archive = world.run("col backup Article -o trained").succeeds().path();
     let restore = format!("col restore {} --name Copy {SMALL}", archive.display());
     world.run(&restore.replace("Copy", "Trial")).succeeds();
-    let last_flush = world.sandbox.count(FLUSH.0, FLUSH.1);
+    let last_flush = world.sandbox.count(FLUSH.0, FLUSH.1) as u64;
     let store = world.store().clone();
     let (tell, told) = std::sync::mpsc::channel();
     world.at_request(last_flush, FLUSH, move || {
