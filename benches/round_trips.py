@@ -5,7 +5,7 @@ The shapes:
   small       320 active tenants of ten objects
   few         96 such tenants, so that all of them gain an object during `growing-backup`
   many        400 tenants of five objects
-  no-graphql  the same without GraphQL; `verified-backup` should need at most 39 round trips more, 45 for its counts
+  no-graphql  the same without GraphQL, where the three counts of `verified-backup` should need at most 45 round trips
   medium      40 tenants of 300 objects
   mixed       120 tenants of 0 to 3,000 objects
   replicated  64 tenants of ten objects on three nodes
