@@ -99,7 +99,7 @@ pub trait Store: Send {
     /// Commits all entries, or none of them.
     ///
     /// The entries are durable on return. After an error they may or may not be in the journal. The handle then
-    /// refuses every further call: drop it and open the journal again. The caller checks with [`Job::next`] whether a
+    /// refuses every further call: drop it and open the journal again. The caller checks with `Job::next` whether a
     /// step is legal; only the sequence of batches in a lane is checked here. Without entries nothing is committed.
     fn append(&mut self, entries: &[Entry]) -> Result<()>;
 

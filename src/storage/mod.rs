@@ -71,7 +71,7 @@ pub trait Storage: Send + Sync {
 
     /// Writes `to` as the object `key` only if its present content is `from`, or if it is missing and `from` is `None`.
     /// Of several runs that change the same value at once, exactly one succeeds. May be repeated: if the content is
-    /// already `to`, the result is [`Swapped::Yes`].
+    /// already `to`, the result is `Swapped::Yes`.
     ///
     /// Local folders have no conditional writes: network file systems do not keep such a promise.
     fn swap(&self, key: &str, from: Option<&[u8]>, to: &[u8]) -> Result<Swapped> {

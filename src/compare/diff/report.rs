@@ -66,7 +66,7 @@ pub enum Difference {
         key: Key,
         /// How the object differs.
         change: Change,
-        /// The first [`MAX_LISTED_PARTS`] properties and vectors in which the object differs.
+        /// The first `MAX_LISTED_PARTS` properties and vectors in which the object differs.
         parts: Vec<Part>,
         /// The number of all properties and vectors in which the object differs.
         part_count: usize,
