@@ -51,6 +51,8 @@ class Job:
     prepare: Callable | None = None  # This changes the server before the backups.
     stages: str = ""  # These are all stages of the job in order. A stage in brackets is not recorded.
     stage: str = ""  # If this is set, only the requests of this stage or pass count.
+    once: str = ""  # If this is set, requests count only once it is in the name of a job's file, or in its `state.json`.
+    code: int = 0  # the exit code of its last resume
 
 
 def import_articles(world):
@@ -403,6 +405,255 @@ def stop_at_author(world):
 
 
 STATES_BY_COMMIT["17170989"] = {"turned-run": Job(f"{BACKUP_OF_ALL} --restart", AUTHOR_PAGE, 2, prepare=stop_at_author)}
+
+
+def after(world, pattern, action):
+    """Runs `action` once, when the server has processed the first request that matches `pattern`."""
+    relay, pending = world.relay, [action]
+
+    def relay_and_act(method, path, body):
+        answer = relay(method, path, body)
+        if pending and re.match(pattern, f"{method} {path}"):
+            pending.pop()()
+        return answer
+
+    world.relay = relay_and_act
+
+
+def change_replies(world, pattern, change):
+    """Lets `change` edit the JSON of each successful reply to a request that matches `pattern`."""
+    relay = world.relay
+
+    def relay_and_change(method, path, body):
+        status, reply = relay(method, path, body)
+        if status == 200 and re.match(pattern, f"{method} {path}"):
+            change(parsed := json.loads(reply))
+            reply = json.dumps(parsed).encode()
+        return status, reply
+
+    world.relay = relay_and_change
+
+
+def allow_time_to_live(world):
+    """Keeps the times to live in `world.lifetimes`, because the command `sandbox` refuses them."""
+    relay = world.relay
+
+    def relay_without_time_to_live(method, path, body):
+        if re.fullmatch(r"(POST|PUT) /v1/schema(/\w+)?", f"{method} {path}"):
+            definition = json.loads(body)
+            if settings := definition.pop("objectTtlConfig", None):
+                world.lifetimes[definition["class"]] = settings
+            body = json.dumps(definition).encode()
+        return relay(method, path, body)
+
+    def show(reply):
+        for definition in reply.get("classes", [reply]):
+            world.add_time_to_live(definition)
+
+    world.relay = relay_without_time_to_live
+    change_replies(world, r"(GET|POST|PUT) /v1/schema(/\w+)?$", show)
+
+
+def create_memos(world, *properties, **settings):
+    properties = [{"name": "title", "dataType": ["text"]}, *properties]
+    definition = {"class": "Memo", "vectorizer": "none", "vectorIndexType": "flat", "properties": properties}
+    assert world.relay("POST", "/v1/schema", json.dumps(definition | settings).encode())[0] == 200
+
+
+def create_expiring_memos(world, seconds, hides):
+    allow_time_to_live(world)
+    lifetime = {"enabled": True, "deleteOn": "_creationTimeUnix", "defaultTtl": seconds, "filterExpiredObjects": hides}
+    create_memos(world, objectTtlConfig=lifetime, invertedIndexConfig={"indexTimestamps": True})
+
+
+def expire_memos(world):
+    """Of the memos 1 to 16, the first six have expired, but only by the server's clock."""
+    create_expiring_memos(world, 3600, hides=True)
+    world.write("Memo", "", range(1, 7))
+    time.sleep(10)
+    world.write("Memo", "", range(7, 17))
+    world.seconds_ahead = 3600 - 8
+
+
+def refer_to_expired_memos(world):
+    expire_memos(world)
+    world.call("POST", "/v1/schema", {"class": "Review", "properties": [{"name": "of", "dataType": ["Memo"]}]})
+
+
+def write_as_application(world):
+    """As soon as `Copy` exists, an application writes its own version of object 2."""
+    after(world, "POST /v1/schema$", lambda: world.write("Copy", "", [-2]))
+
+
+def limit_a_batch(world):
+    """The first batch meets a rate limit."""
+    relay, refusals = world.relay, [(429, b"{}")]
+    world.relay = lambda *request: refusals.pop() if refusals and " ".join(request[:2]).startswith(BATCH) else relay(*request)
+
+
+def cut_power(world):
+    """The server restarts after the first write of references, and has lost those of the note 1."""
+
+    def restart():
+        world.write("Note", "active", [1])
+        change_replies(world, "GET /v1/cluster/statistics", lambda it: it["statistics"][0].update(initialLastAppliedIndex=3))
+
+    lose_everything(world)
+    world.seconds_ahead = 5  # The note gets an update time from before the references, by the server's clock.
+    after(world, "POST /v1/batch/references", restart)
+
+
+def leave_dead_reference(world):
+    create_memos(world, {"name": "next", "dataType": ["Memo"]}, invertedIndexConfig={"indexNullState": True})
+    world.write("Memo", "", [1, 91])
+    world.write("Memo", "", [2], next=beacons("Memo", 91))
+    world.write("Memo", "", range(3, 10), next=beacons("Memo", 1))
+    world.request("DELETE", f"/v1/objects/Memo/{uuid.UUID(int=91)}")
+
+
+def bring_target_too_late(world):
+    """An application writes the missing memo after the restore has referred to it."""
+    world.request("DELETE", "/v1/schema/Memo")
+    after(world, "POST /v1/batch/references", lambda: world.write("Copy", "", [91]))
+
+
+def lose_author(world):
+    for path in ("aliases/Live", "schema/Note", f"objects/Author/{uuid.UUID(int=21)}"):
+        world.request("DELETE", f"/v1/{path}")
+
+
+def back_up_to_vault(world, words="Article", code=0):
+    ended, found = world.run(f"col backup {words} -o vault {world.label()}")
+    assert found == code, (found, ended)
+    for path in [*world.root.glob("vault/.*.report.html"), world.root / "state"]:
+        remove(path)
+    time.sleep(1)
+
+
+def share_a_label(world):
+    """Two servers with the same label take turns in saving `Article`."""
+    with World(world.options) as other:
+        for server in (world, other, world):
+            world.relay = server.request
+            back_up_to_vault(world)
+
+
+def lose_newest_archive(world):
+    for _ in range(2):
+        back_up_to_vault(world)
+    remove(max(world.root.glob("vault/Article_*")))
+
+
+def thin_standby(world):
+    """Makes a standby of `Note`, whose inactive tenant then loses an object."""
+    world.output(f"{COPY} --sync")
+    remove(world.root / "state/elysiactl/jobs")
+    world.set_inactive("Note", ["cold"], "HOT")
+    world.request("DELETE", f"/v1/objects/Note/{uuid.UUID(int=7)}?tenant=cold")
+    world.set_inactive("Note", ["cold"], "COLD")
+
+
+# These have kept an object of an application, recorded the server's uptime, or thinned an inactive tenant.
+RESTORE_ARTICLES = f"col restore in/Article.json.zst --name Copy --verify {SMALL}"
+JOBS_BY_COMMIT["7ffc802b"] = {
+    "restore-foreign": Job(RESTORE_ARTICLES, BATCH, 3, (ARTICLES,), spoil=write_as_application),
+    "copy-foreign": Job(f"col copy Article Copy --verify {SMALL}", BATCH, 3, spoil=write_as_application),
+    "clear-thinned": Job(f"col clear Note --ids @ids.txt --activate-tenants --force {SMALL}", "GET .*vector&tenant=cold", 1),
+}
+STAGED_BY_COMMIT["7ffc802b"] = {"merge": staged(f"{RESTORE} --merge --verify", "[objects] references", change_notes)}
+
+# Each of these has recorded something that its resume cannot find out again, or needs a test of its own.
+MEMOS = "col backup Memo -o in --compression zstd"
+RESTORE_MEMOS = f"col restore in/Memo.json.zst --name Copy {SMALL}"
+FINDINGS = {
+    "expired": Job(f"{RESTORE_MEMOS} --verify", BATCH, 1, (MEMOS,), prepare=expire_memos),
+    "referred": Job(f"col backup Memo -o out {SMALL}", PAGE, 2, prepare=refer_to_expired_memos),
+    "outdated": Job(
+        RESTORE_MEMOS, "", 1, (MEMOS,), prepare=leave_dead_reference, spoil=bring_target_too_late, once="outdated-", code=3
+    ),
+    "undone": replace(staged(f"{RESTORE} in/Author.json.zst", "", cut_power), count=1, once="undone writes", code=13),
+    "unlinked": replace(staged(RESTORE, "", lose_author), request="POST /v1/aliases", count=1, once="missing-targets", code=3),
+    "doubtful": Job(f"col restore --from vault --latest Article --name Copy {SMALL}", BATCH, 2, spoil=share_a_label, code=3),
+    "superseded": Job("backups drill Article --from vault --same-cluster", BATCH, 1, spoil=lose_newest_archive, code=13),
+    "thinned": Job(f"{COPY} --sync {SMALL}", "DELETE /v1/", 1, spoil=thin_standby),
+}
+
+
+def leave_unmeasured_archives(world):
+    """Two backups of a replicated collection, from a server that is too old to count by a majority."""
+
+    def triple(nodes):
+        nodes[:] = [nodes[0] | {"name": f"node{number}"} for number in (1, 2, 3)]
+
+    def replicate(shards):
+        for shard in shards:
+            shard["per_node_status"] = {f"node{number}": shard["status"] for number in (1, 2, 3)}
+
+    change_replies(world, "GET /v1/schema/Article/shards", replicate)
+    change_replies(world, "GET /v1/nodes", lambda it: triple(it["nodes"]))
+    change_replies(world, "GET /v1/cluster/statistics", lambda it: triple(it["statistics"]))
+    change_replies(world, "GET /v1/meta", lambda it: it.update(version="1.32.0"))
+    change_replies(world, "GET /v1/schema/Article$", lambda it: it["replicationConfig"].update(factor=3))
+    back_up_to_vault(world, code=3)
+    assert world.run(f"col backup Article -o vault {world.label()}")[1] == 3
+
+
+def leave_referred_archive(world):
+    refer_to_expired_memos(world)
+    back_up_to_vault(world, "Memo")
+    for name in ("Review", "Memo"):
+        world.request("DELETE", f"/v1/schema/{name}")
+
+
+def leave_deleted_archives(world):
+    """The newest archive of `Article` was damaged and then deleted. An encrypted one with a part of `Author` is lost."""
+    for _ in range(2):
+        back_up_to_vault(world, "--all")
+    damaged = max(world.root.glob("vault/Article_*"))
+    damaged.write_bytes(damaged.read_bytes().replace(b'"14"', b'"41"'))
+    world.run(f"col verify vault/{damaged.name}")
+    world.output(f"backups rm {damaged.name} --from vault --force")
+    (world.root / "ids.txt").write_text(f"{uuid.UUID(int=21)}\n")
+    back_up_to_vault(world, f"Author --ids @ids.txt --encrypt-to {RECIPIENT}")
+    remove(max(world.root.glob("vault/Author_*")))
+
+
+def leave_shortened_standby(world):
+    """The source's time to live was shortened from fifty years to an hour, and a sync has held that back."""
+    create_expiring_memos(world, 50 * 365 * 86400, hides=False)
+    world.write("Memo", "", range(1, 21))
+    world.output("col copy Memo Copy --sync")
+    world.lifetimes["Memo"] = world.lifetimes["Memo"] | {"defaultTtl": 3600}
+    assert world.run("col copy Memo Copy --sync")[1] == 3
+    remove(world.root / "state/elysiactl/jobs")
+
+
+def leave_finished_copy(world):
+    """A copy that has met a rate limit, and kept an object of an application."""
+    write_as_application(world)
+    limit_a_batch(world)
+    world.output("col copy Article Copy")
+
+
+def leave_encrypted_checkpoint(world):
+    back_up_to_vault(world, f"Article --encrypt-to {RECIPIENT}")
+    shutil.copy(TEST_KEY, world.root)
+    after(world, BATCH, lambda: world.child.terminate())
+    words = f"col restore --from vault --latest Article --name Copy --decrypt-with test.key --checkpoint shared {SMALL}"
+    assert world.run(words)[1] == 4
+    for name in ("state", "test.key", "vault"):
+        remove(world.root / name)
+
+
+REMAINS = {
+    "unmeasured": leave_unmeasured_archives,
+    "referred": leave_referred_archive,
+    "deleted": leave_deleted_archives,
+    "shortened": leave_shortened_standby,
+    "kept": leave_finished_copy,
+    "encrypted": leave_encrypted_checkpoint,
+}
+
 # A checkpoint stores the length of each text, so paths and their placeholder have this fixed length.
 ROOT_LENGTH = 120
 
@@ -416,11 +667,11 @@ ARCHIVES = {
     "folder-parquet": "--format parquet",
 }
 
-# What the tests replace with their own time, so that a job is not too old to be continued. Two notes stay, because they are
+# What the tests replace with their own time, so that a job is not too old to be continued. Three notes stay, because they are
 # compared with the recorded times of objects.
 MOMENTS = {
     r'"\d{4}-\d\d-\d\dT[\d:.]+Z"': '"{now}"',
-    r'(?<!running at": )(?<!undoing at": )"\d{10}(000|999)"': r'"{seconds}\1"',
+    r'(?<!running at": )(?<!undoing at": )(?<!ences began": )(?<!ences began 1": )"\d{10}(000|999)"': r'"{seconds}\1"',
     r'"among":"[^"]*"': '"among":"another boot"',
 }
 
@@ -443,7 +694,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
     def forward(self):
         world = self.server.world
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
-        status, reply = world.request(self.command, self.path, body)
+        status, reply = world.relay(self.command, self.path, body)
         if world.unfindable and self.command == "PATCH" and world.unfindable in self.path:
             world.unfindable = None
         if world.unfindable and b"nearVector" in body:
@@ -452,7 +703,7 @@ class Proxy(http.server.BaseHTTPRequestHandler):
             reply = json.dumps({"data": {"Get": {"found": hits}}}).encode()
         stage, request = world.stage(), f"{self.command} {self.path}"
         world.requests.setdefault(stage, []).append(request)
-        if world.job and world.job.stage == stage and re.match(world.job.request, request):
+        if world.job and world.job.stage == stage and re.match(world.job.request, request) and world.has_recorded():
             world.seen += 1
             if world.seen == world.job.count and any(world.job in it.values() for it in STATES_BY_COMMIT.values()):
                 world.child.terminate()
@@ -469,6 +720,9 @@ class Proxy(http.server.BaseHTTPRequestHandler):
 
     do_GET = do_HEAD = do_POST = do_PUT = do_PATCH = do_DELETE = forward_unless_killed
 
+    def date_time_string(self, timestamp=None):
+        return super().date_time_string(time.time() + self.server.world.seconds_ahead)
+
     def log_message(self, *_):
         pass
 
@@ -481,6 +735,9 @@ class World:
         self.unfindable = None  # the id of an object that searches miss until it is written
         self.lock, self.is_killed = threading.Lock(), False
         self.requests = {}  # Each stage has the list of its requests.
+        self.relay = self.request  # This answers the program's requests.
+        self.seconds_ahead = 0  # This is added to the time in the replies.
+        self.lifetimes = {}
 
     def __enter__(self):
         self.root = Path(f"{Path(tempfile.mkdtemp()).resolve()}/".ljust(ROOT_LENGTH, "_"))
@@ -514,6 +771,16 @@ class World:
         status, reply = self.request(method, path, json.dumps(body) if body else b"")
         assert status == 200, (path, reply)
         return json.loads(reply)
+
+    def has_recorded(self):
+        """True if the job has recorded what its kill waits for."""
+        files = list(self.root.glob("state/elysiactl/jobs/*/*")) if self.job.once else []
+        states = [it.read_text() for it in files if it.name == "state.json"]
+        return self.job.once in " ".join([it.name for it in files] + states)
+
+    def add_time_to_live(self, definition):
+        if definition["class"] in self.lifetimes:
+            definition["objectTtlConfig"] = self.lifetimes[definition["class"]]
 
     def stage(self):
         """The current pass of the job, or else the first of its stages whose name the journal lacks."""
@@ -563,6 +830,7 @@ class World:
         found, aliases = [], self.call("GET", "/v1/aliases")["aliases"]
         for definition in self.call("GET", "/v1/schema")["classes"]:
             name = definition["class"]
+            self.add_time_to_live(definition)
             has_tenants = definition["multiTenancyConfig"]["enabled"]
             tenants = self.call("GET", f"/v1/schema/{name}/tenants") if has_tenants else []
             shards = [] if has_tenants else self.call("GET", f"/v1/schema/{name}/shards")
@@ -574,6 +842,8 @@ class World:
                 for it in page["objects"] or []:
                     number = int(it["properties"]["title"])
                     batch = {"tenant": tenant, "created": it["creationTimeUnix"], "updated": it["lastUpdateTimeUnix"]}
+                    if self.lifetimes.get(name, {}).get("filterExpiredObjects"):
+                        del batch["updated"]  # The tests then give it new times, so that it has not expired.
                     batch |= {"vector": it["vector"]} if it["vector"] != [number, 0.5] else {}
                     links = {key: value for key, value in it["properties"].items() if key != "title"}
                     links = {key: [{"beacon": link["beacon"]} for link in value] for key, value in links.items()}
@@ -689,7 +959,8 @@ def record_job(options, job, target):
         world.save(world.root, target / "files")
         (target / "command.txt").write_text(words + "\n")
         (target / "killed.json").write_text(world.collections())
-        world.output(words + " --resume")
+        ended, code = world.run(words + " --resume")
+        assert code == job.code, (code, ended)
         (target / "finished.json").write_text(world.collections())
 
 
@@ -729,6 +1000,26 @@ def record_states(options, target):
             remove(world.root / "state/elysiactl/scratch")  # A checkpoint is continued on another machine.
             world.save(world.root, folder / "files")
             (folder / "command.txt").write_text(job.words + "\n")
+            (folder / "server.json").write_text(world.collections())
+
+
+def record_findings(options, target):
+    for name, job in FINDINGS.items():
+        if not (target / "findings" / name).exists():
+            record_job(options, job, target / "findings" / name)
+
+
+def record_remains(options, target):
+    for name, leave in REMAINS.items():
+        folder = target / "remains" / name
+        if folder.exists():
+            continue
+        with World(options) as world:
+            world.request("DELETE", "/v1/schema/Note")
+            leave(world)
+            for path in [*world.root.glob("vault/.*.report.html"), *world.root.glob("state/**/report.html")]:
+                remove(path)
+            world.save(world.root, folder / "files")
             (folder / "server.json").write_text(world.collections())
 
 
@@ -932,6 +1223,8 @@ def main():
         "recovery": record_recovery,
         "points": record_points,
         "shrinkage": record_shrinkage,
+        "findings": record_findings,
+        "remains": record_remains,
     }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit")

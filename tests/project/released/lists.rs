@@ -151,7 +151,7 @@ fn released_configuration_keys_are_accepted() {
     let folder = world.path().join("config/elysiactl");
     std::fs::create_dir_all(&folder).unwrap();
     // The other releases added no key.
-    let profiles = ["74c35ea", "91d56b5f", "f60ddd8b", "5044785b"]
+    let profiles = ["74c35ea", "91d56b5f", "f60ddd8b", "5044785b", "7ffc802b"]
         .iter()
         .map(|it| read(&released(it).join("config.toml")));
     std::fs::write(folder.join("config.toml"), profiles.collect::<String>()).unwrap();

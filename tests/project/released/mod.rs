@@ -1,11 +1,13 @@
 //! What a release accepted, printed or wrote still works. Each release has a folder; see README.md.
 
 mod archives;
+mod findings;
 mod jobs;
 mod lists;
 mod nights;
 mod points;
 mod recovery;
+mod remains;
 mod stages;
 mod states;
 
@@ -167,7 +169,13 @@ impl Collection {
             // The server returns this setting, but refuses it beside tenants.
             definition.as_object_mut().unwrap().remove("shardingConfig");
         }
-        store.create(&definition).unwrap();
+        if definition["objectTtlConfig"]["enabled"] == true {
+            // The store alone does not know that this server allows a time to live.
+            let reply = support::post(world.sandbox.addr(), "/v1/schema", &definition.to_string());
+            assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
+        } else {
+            store.create(&definition).unwrap();
+        }
         for tenant in &self.tenants {
             store.add_tenant(name, tenant, Activity::Hot);
         }
@@ -238,7 +246,10 @@ fn id(number: i32) -> Uuid {
 
 /// A server with the collections in this file.
 fn server(file: &Path) -> World {
-    let world = World::new(Settings::default());
+    let world = World::new(Settings {
+        ttl_schedule: true,
+        ..Settings::default()
+    });
     let mut collections = Collection::all_in(file);
     // `Doc` refers to `User`, which must exist first.
     collections.sort_by_key(|it| it.name() == "Doc");

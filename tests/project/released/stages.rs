@@ -4,6 +4,8 @@
 //! a clear of inactive tenants. `0f863d32` has left merges with the times of their writes, one of an unsorted file.
 //! `cb1ed369` has left merges of a shuffled file and with references. `3e9ad42e` has left a merge that appended
 //! references, and a sync that undid its nudges. `17170989` has left a sync that had emptied lists to wait for a target.
+//! `7ffc802b` has left jobs that had kept an application's object, a merge with the server's uptime, and a clear that had
+//! thinned a tenant.
 //!
 //! A recording is named `JOB.STAGE`. Its collection has an active and an inactive tenant, references and an alias.
 
@@ -25,7 +27,7 @@ const STEP: usize = 4;
 fn for_each_stage(prefix: &str, step: usize, check: fn(&KilledJob)) {
     let mut folders = [
         "089ecc31", "9f697fac", "1d5e8d88", "5044785b", "23556f45", "fc21ec75", "0f863d32",
-        "cb1ed369", "3e9ad42e", "17170989",
+        "cb1ed369", "3e9ad42e", "17170989", "7ffc802b",
     ]
     .map(|it| entries(&released(it).join("jobs")))
     .concat();

@@ -10,7 +10,7 @@ use crate::released::jobs::replacements;
 use crate::released::{Collection, entries, id, read, released, server, unpack};
 
 /// As in `record.py`.
-const ROOT_LENGTH: usize = 120;
+pub const ROOT_LENGTH: usize = 120;
 
 /// The files and the server that a command of the release has left.
 struct Recorded {
