@@ -27,6 +27,14 @@ use crate::storage::small_file::{read_bytes, read_json_if_valid};
 /// The largest size, in bytes, of a report that is read.
 const MAX_REPORT_BYTES: u64 = 256 << 20;
 
+/// How the notes begin by which the reports of 0.1.13 and earlier show a limit on the objects or the properties.
+const NOTES_ON_SELECTION: [&str; 4] = [
+    "objects with the given id",
+    "objects with one of the ",
+    "objects that match `",
+    "only these properties were selected: ",
+];
+
 /// The chosen archives that the user has not named, and that may not hold the last state of their collections.
 #[derive(Debug, Default)]
 pub(crate) struct StandIns {
@@ -65,6 +73,7 @@ struct Report {
     rejected: u64,
     /// The user's limits on the backup. Earlier releases do not report them.
     selection: String,
+    notes: Vec<String>,
 }
 
 impl fmt::Display for OlderCopy {
@@ -151,9 +160,7 @@ impl DestinationContents {
             });
             (is_damaged || !listed.contains_key(file))
                 && !listed.contains_key(&catalog::deletion_mark_name(file))
-                && self
-                    .read_report(file)
-                    .is_none_or(|it| it.selection.is_empty())
+                && !self.held_only_part(file, &self.read_report(file).unwrap_or_default())
         };
         let mut reported = listed
             .keys()
@@ -263,7 +270,7 @@ impl DestinationContents {
         }
         let report = self.read_report(lost.file).unwrap_or_default();
         let has_failed_verification = report.exit_code == Kind::Difference.exit_code();
-        if !report.selection.is_empty()
+        if self.held_only_part(lost.file, &report)
             || report.rejected > 0
             || self.is_of_other_server(&report, taken)
         {
@@ -276,6 +283,16 @@ impl DestinationContents {
         let is_partial =
             matches!(header, Ok(Some(it)) if !describe_backup_filters(&it.options).is_empty());
         !is_partial && !self.is_unfinished_backup(lost.file)
+    }
+
+    /// True if its `report` or the catalogue shows that the user had limited the backup of the archive `file`. If 0.1.13
+    /// or earlier has written it, only the catalogue shows a limit on the tenants or the vectors.
+    fn held_only_part(&self, file: &str, report: &Report) -> bool {
+        let names_limit = |note: &String| NOTES_ON_SELECTION.iter().any(|it| note.starts_with(*it));
+        let is_part = |entry: &Entry| entry.file == file && !entry.selection_by_user().is_empty();
+        !report.selection.is_empty()
+            || report.notes.iter().any(names_limit)
+            || catalog::cached(&*self.storage).is_ok_and(|all| all.iter().any(is_part))
     }
 
     /// True if the backup of the archive `file` has not finished. With `--append-only` it cannot mark its folder, so only

@@ -329,6 +329,34 @@ fn an_encrypted_archive_of_a_part_that_is_moved_away_is_not_lost() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_moved_archive_of_a_part_is_not_lost_although_its_report_has_no_selection() {
+    for (flags, has_catalogue, exit) in [
+        ("--property title", false, Exit::Done),
+        ("--where views>0", false, Exit::Done),
+        ("--skip-vectors", true, Exit::Done),
+        ("", true, Exit::Difference),
+    ] {
+        let world = saved(plain(&["A"]), "format = 'jsonl'");
+        world.run(format!("col backup A {flags}").trim()).succeeds();
+
+        // This is the report as 0.1.13 writes it.
+        let file = archives(&world, "A").pop().unwrap();
+        let path = world.at(&format!("out/.{file}.report.json"));
+        let text = std::fs::read_to_string(&path).unwrap();
+        let mut report: serde_json::Value = serde_json::from_str(&text).unwrap();
+        report.as_object_mut().unwrap().remove("selection");
+        std::fs::write(&path, report.to_string()).unwrap();
+
+        LOSSES[0](&world);
+        if !has_catalogue {
+            remove_file(world.at("out/.backup_catalog.json")).unwrap();
+        }
+        world.run("col verify latest:A --from out").exits(exit);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
 fn an_ordinary_prune_marks_no_run() {
     let world = saved(plain(&["A", "B"]), "format = 'jsonl'\nkeep_last = 1");
     world.run("col backup A").succeeds();
