@@ -14,8 +14,9 @@ use crate::inventory::Listing;
 use crate::inventory::archived::{entry_from_archive, read_catalog_entry_at};
 use crate::inventory::related::SharedDestinations;
 use crate::inventory::runs::Runs;
+use crate::job::Verdict;
 use crate::proof::IntactArchive;
-use crate::session::Session;
+use crate::session::{Outcome, Session};
 use crate::storage::{MANIFEST, OpenStorageCache, Storage};
 use crate::sync::Mutex;
 
@@ -29,7 +30,7 @@ pub(crate) struct NewArchives {
     entries: Mutex<BTreeMap<PathBuf, Entry>>,
     /// The proofs of the archives that this attempt has verified, by their paths.
     proofs: Mutex<BTreeMap<PathBuf, IntactArchive>>,
-    /// The paths of the archives that this attempt has finished and that count as complete.
+    /// The paths of the archives that the command has finished and that count as complete.
     complete: Mutex<BTreeSet<PathBuf>>,
     /// The paths of the archives whose backups began before a restore into their collections.
     outdated: Mutex<BTreeSet<PathBuf>>,
@@ -65,9 +66,17 @@ impl NewArchives {
         self.complete.lock().insert(path.to_owned());
     }
 
-    /// True if this attempt has finished the archive at `path`, and it counts as complete whatever its job's exit code.
+    /// True if the command has finished the archive at `path`, and it counts as complete whatever its job's exit code.
     pub fn is_complete(&self, path: &Path) -> bool {
         self.complete.lock().contains(path)
+    }
+
+    /// True if the job with this `outcome` has succeeded, or is incomplete although its archive counts as complete.
+    pub fn counts_as_success(&self, outcome: &Outcome) -> bool {
+        let archive = outcome.archive.as_ref();
+        outcome.exit_code == 0
+            || outcome.exit_code == Verdict::Incomplete.exit_code()
+                && archive.is_some_and(|it| self.is_complete(it))
     }
 
     pub fn note_outdated(&self, path: &Path) {

@@ -35,6 +35,9 @@ pub(crate) struct RunState {
     pub reached: Option<Reached>,
     /// The exit code of the run's last process; `None` while that process works, and after it was killed.
     pub exit_code: Option<u8>,
+    /// True for a backup whose last process has exited with 3 only because replicas could not be measured.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_unmeasured: bool,
     /// The time from the start of the run to the end of its last process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasted: Option<Duration>,
@@ -154,14 +157,20 @@ impl RunState {
             .max_by_key(|job| !job.is_done)
     }
 
+    /// True if the run has done all its work, so that no later command continues it or counts as its restart.
+    pub fn has_succeeded(&self) -> bool {
+        self.exit_code == Some(0) || self.is_only_unmeasured
+    }
+
     /// True for a backup run that has ended with a failure that no resume repairs, and that started more than
     /// [`RESTARTS_WITHIN`] ago. Such a run is not continued: the cause may last, and must not keep the next backup from
     /// saving the other collections.
     pub fn is_old_failed_backup(&self) -> bool {
         self.kind == JobKind::Backup
+            && !self.has_succeeded()
             && self
                 .exit_code
-                .is_some_and(|code| code != 0 && !is_resumable_exit_code(code))
+                .is_some_and(|code| !is_resumable_exit_code(code))
             && time_since(self.started) > RESTARTS_WITHIN
     }
 

@@ -33,17 +33,23 @@ pub(crate) fn outcome_of_finished_job(session: &Session, state: &State) -> Resul
         Error::new(Kind::JournalDamaged, what).with_restart_hint(Restart::start_over())
     })?;
     if exit_code != 0 {
-        session.warn(&format!(
-            "the job ended with exit code {exit_code}; `{}` has the details",
-            printed::jobs_show(&job)
-        ));
-        for note in &session.state.read_report_excerpt(job).notes {
-            session.emit_note(note);
-        }
+        repeat_report_of_finished_job(session, state, exit_code);
     }
     Ok(Outcome {
         exit_code,
         tally: state.tally,
         ..Outcome::default()
     })
+}
+
+/// Warns that a finished job has ended with this `exit_code`, and repeats the notes of its report.
+pub(crate) fn repeat_report_of_finished_job(session: &Session, state: &State, exit_code: u8) {
+    let job = &state.job;
+    session.warn(&format!(
+        "the job ended with exit code {exit_code}; `{}` has the details",
+        printed::jobs_show(&job)
+    ));
+    for note in &session.state.read_report_excerpt(job).notes {
+        session.emit_note(note);
+    }
 }

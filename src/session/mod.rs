@@ -37,7 +37,9 @@ use crate::recorded::notes::{
 use crate::recorded::{ExactKind, JobSettings, continued};
 use crate::retry::Policy;
 use crate::storage::Storage;
-pub(crate) use earlier_jobs::{advise_cancelling_first, outcome_of_finished_job};
+pub(crate) use earlier_jobs::{
+    advise_cancelling_first, outcome_of_finished_job, repeat_report_of_finished_job,
+};
 pub(crate) use kept::describe_job_progress;
 pub(crate) use report::add_to_report;
 use shares::{PLANNED, PartOfPartitionedJob, SHARE};

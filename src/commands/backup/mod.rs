@@ -72,7 +72,7 @@ pub(super) use later_restores::LaterRestores;
 pub(super) use next_backup::{FollowUpBackup, OldBackup, TurnEnd, is_recent_enough_to_reuse};
 pub(super) use only_copy::unfinished_archive_path;
 use point_start::PointStart;
-pub(super) use unmeasured::counts_as_complete_backup;
+pub(super) use unmeasured::{counts_as_complete_backup, is_only_unmeasured};
 
 /// A note with the address that the server had at the start of the job. The server may have moved since then.
 const CLUSTER: Note<String> = Note::named("cluster");
@@ -219,8 +219,9 @@ pub(super) fn take_turn<'a>(
             driver.unfinished = Unfinished::Resume;
             job.is_repeated = is_repeated;
         };
+        let new = driver.new_archives;
         if let Some(archive) = replaced
-            && outcome.exit_code == 0
+            && new.map_or(outcome.exit_code == 0, |it| it.counts_as_success(&outcome))
             && request.verify
         {
             second_attempt::delete_superseded_archive(driver.session, &*destination, &archive);

@@ -98,8 +98,8 @@ pub(in crate::commands) struct OldBackup {
 }
 
 impl OldBackup {
-    pub fn has_succeeded(&self) -> bool {
-        self.outcome.exit_code == 0
+    pub fn has_succeeded(&self, new: &NewArchives) -> bool {
+        new.counts_as_success(&self.outcome)
     }
 
     /// Announces the new backup, and returns the driver for it.

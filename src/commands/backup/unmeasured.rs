@@ -9,6 +9,10 @@ pub(super) const ONLY_UNMEASURED: Flag = Flag::named("only unmeasured");
 /// True if the archive of this finished backup counts as complete. So does one that is only unmeasured, although its job
 /// exits 3: on such a server, no archive would ever be pruned otherwise.
 pub(in crate::commands) fn counts_as_complete_backup(job: &State) -> bool {
-    job.exit_code == Some(0)
-        || job.exit_code == Some(Verdict::Incomplete.exit_code()) && ONLY_UNMEASURED.is_in(job)
+    job.exit_code == Some(0) || is_only_unmeasured(job)
+}
+
+/// True for a finished backup that has exited with 3 only because it could not measure its replicas.
+pub(in crate::commands) fn is_only_unmeasured(job: &State) -> bool {
+    job.exit_code == Some(Verdict::Incomplete.exit_code()) && ONLY_UNMEASURED.is_in(job)
 }

@@ -300,7 +300,7 @@ impl Caller {
             }
             _ => {}
         }
-        run.map_or(Ok(()), |run| run.record_result(outcomes))
+        run.map_or(Ok(()), |run| run.record_result(new, outcomes))
     }
 
     /// Runs the jobs of the collections with these `numbers`, as many at once as the request allows, and adds their
@@ -394,7 +394,7 @@ impl Caller {
             match result {
                 TurnResult::FollowUpDue(old) => {
                     // With `--fail-fast`, no other collection may begin after a job that has not succeeded.
-                    let must_follow_now = request.limits.fail_fast && !old.has_succeeded();
+                    let must_follow_now = request.limits.fail_fast && !old.has_succeeded(new);
                     let turn = Turn {
                         number,
                         follows: Some(old),

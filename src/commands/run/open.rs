@@ -3,6 +3,7 @@
 //! A run lasts at most `--resume-within`. Within it, a restart skips what is done and recent, and retention counts one
 //! archive of each collection. So a restart loop neither repeats work nor pushes earlier nights out.
 //! A backup that has ended with exit code 3 is continued for 30 minutes only. The runs of a longer loop count as one.
+//! Neither holds for a backup that is only unmeasured, because it has saved all that a restart would save.
 //!
 //! A command with other options never changes or removes a run that has work left: it starts a run of its own. A job
 //! moves to that run only if the driver continues it there.
@@ -38,7 +39,9 @@ use crate::recorded::{
     is_verdict_exit_code,
 };
 use crate::session::server::Server;
-use crate::session::{Outcome, Session, Unfinished, with_resume_hint};
+use crate::session::{
+    Outcome, Session, Unfinished, repeat_report_of_finished_job, with_resume_hint,
+};
 use crate::weaviate::{Client, Role};
 
 /// A run that this process works on.
@@ -122,6 +125,7 @@ impl<'a> Run<'a> {
             address,
             reached: session.reached.clone(),
             exit_code: None,
+            is_only_unmeasured: false,
             lasted: None,
             repeats_after,
             begins_with,
@@ -235,7 +239,10 @@ impl<'a> Run<'a> {
             }
             let still_holds = match &driver.request.work {
                 Work::Backup(all) => {
-                    can_reuse_finished_backup(session, &all[number], job)?
+                    let can_be_proven =
+                        backup::is_only_unmeasured(job) && self.client.has_node_urls();
+                    !can_be_proven
+                        && can_reuse_finished_backup(session, &all[number], job)?
                         && outlasts_restores(session, new, &restores, &all[number], job)
                 }
                 Work::Clear(all) => is_clear_already_done(driver, &all[number], job)?,
@@ -269,6 +276,12 @@ impl<'a> Run<'a> {
                 },
                 ..Outcome::default()
             };
+            if backup::is_only_unmeasured(job)
+                && let Some(archive) = &outcome.archive
+            {
+                repeat_report_of_finished_job(session, job, exit_code);
+                new.note_complete(archive);
+            }
             outcomes.add_job_result(&*session.reporter, name, Ok(outcome));
         }
         Ok(order::sort_due_collections(&self.state, due))
@@ -276,7 +289,7 @@ impl<'a> Run<'a> {
 
     /// Records the result of the run. The last error gets the command that continues the run, unless its job has added
     /// one.
-    pub fn record_result(mut self, outcomes: &mut Outcomes) -> Result<()> {
+    pub fn record_result(mut self, new: &NewArchives, outcomes: &mut Outcomes) -> Result<()> {
         let code = outcomes.exit_code();
         let jobs = JobList::for_run(&self.session.state, &self.state.id)?;
         if !is_resumable_exit_code(code) && self.state.members(&jobs).next().is_none() {
@@ -298,7 +311,9 @@ impl<'a> Run<'a> {
             outcomes.error = Some((subject, with_resume_hint(error, &self.state.id)));
         }
         outcomes.run = Some(self.state.id.clone());
+        let is_unmeasured = self.state.members(&jobs).any(backup::is_only_unmeasured);
         self.state.exit_code = Some(code);
+        self.state.is_only_unmeasured = code != 0 && is_unmeasured && !outcomes.has_failure(new);
         self.state.lasted = Some(time_since(self.state.started));
         self.state
             .collections
@@ -350,7 +365,7 @@ fn recent_runs_with_key(session: &Session, key: &str) -> Result<Vec<RunState>> {
     })?;
     let settled = jobs.run_index.finished_ids_with_term(key)?;
     for run in settled.iter().filter_map(read).filter(|run| run.key == key) {
-        let is_last = run.exit_code == Some(0) || time_since(run.started) > session.resume_within;
+        let is_last = run.has_succeeded() || time_since(run.started) > session.resume_within;
         runs.push(run);
         if is_last {
             break;
@@ -369,7 +384,7 @@ fn run_to_continue(
 ) -> Result<Option<(RunFolder, RunState)>> {
     let session = driver.session;
     let all = recent_runs_with_key(session, key)?.into_iter().rev();
-    let since_success = all.take_while(|run| run.exit_code != Some(0));
+    let since_success = all.take_while(|run| !run.has_succeeded());
     for run in since_success {
         let is_wanted = driver.unfinished == Unfinished::Resume
             && run.options == options
@@ -398,7 +413,7 @@ fn start_of_new_run(
 ) -> Result<Option<String>> {
     let mut runs = recent_runs_with_key(session, key)?.into_iter();
     let last = runs.rfind(|run| run.options == options);
-    let Some(earlier) = last.filter(|run| run.exit_code != Some(0)) else {
+    let Some(earlier) = last.filter(|run| !run.has_succeeded()) else {
         return Ok(None);
     };
     let jobs = JobList::for_run(&session.state, &earlier.id)?;
@@ -452,7 +467,7 @@ fn key_with_cluster_label(driver: &Driver<'_>, key: String, options: &str) -> Re
     }
     let mut runs = recent_runs_with_key(driver.session, &key)?.into_iter();
     let last = runs.rfind(|run| run.options == options);
-    if last.is_some_and(|run| run.exit_code != Some(0)) {
+    if last.is_some_and(|run| !run.has_succeeded()) {
         return Ok(key);
     }
     Ok(blake3::hash((key + label).as_bytes()).to_hex()[..32].to_owned())
@@ -486,7 +501,7 @@ fn can_reuse_finished_backup(
         let storage = options.open_destination_storage(session)?;
         Ok::<_, Error>(storage.exists(name)? && !record::is_marked_damaged(&*storage, name)?)
     };
-    Ok(job.exit_code == Some(0)
+    Ok(backup::counts_as_complete_backup(job)
         && job.spec.identity == backup::backup_job_identity(options)?
         && (!options.verify || stage::WANTED.is_in(job))
         && is_recent_enough_to_reuse(session, time_since(job.started_at()?))

@@ -9,7 +9,7 @@ use crate::error::{Error, Kind, Result};
 use crate::event::{Event, Reporter};
 use crate::inventory::new_archives::NewArchives;
 use crate::inventory::{PrunePlan, PrunedArchives};
-use crate::job::{JobId, Verdict};
+use crate::job::JobId;
 use crate::recorded::is_resumable_exit_code;
 use crate::session::Outcome;
 
@@ -135,13 +135,8 @@ impl Outcomes {
     /// True if a job has failed, so that `--fail-fast` begins no other. A backup whose archive counts as complete in
     /// `new` has not failed. On a server that cannot be measured, the later collections would never be saved otherwise.
     pub(super) fn has_failure(&self, new: &NewArchives) -> bool {
-        let has_succeeded = |outcome: &Outcome| {
-            let archive = outcome.archive.as_ref();
-            outcome.exit_code == 0
-                || outcome.exit_code == Verdict::Incomplete.exit_code()
-                    && archive.is_some_and(|it| new.is_complete(it))
-        };
-        !self.failures.is_empty() || !self.finished().all(|(_, outcome)| has_succeeded(outcome))
+        let mut finished = self.finished();
+        !self.failures.is_empty() || !finished.all(|(_, outcome)| new.counts_as_success(outcome))
     }
 
     /// True if the user has stopped the command.

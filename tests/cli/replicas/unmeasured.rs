@@ -1,7 +1,7 @@
 //! Servers that give no count of the majority. Through one address, nobody can tell what a replica lacks.
 
 use super::{Cluster, Setup, USUAL, WITHOUT_GRAPHQL};
-use support::program::Exit;
+use support::program::{Exit, Moment};
 
 const OLD: Setup = Setup {
     version: "1.32.0",
@@ -71,6 +71,48 @@ fn retention_counts_unmeasured_archives() {
         world.run(backup).exits(Exit::Incomplete);
         assert_eq!(world.archives("backups").len(), night.min(2));
         world.pass_hours(24);
+    }
+}
+
+/// An old cluster with the further collection `Note`, which has one replica.
+fn with_notes() -> Cluster {
+    let cluster = Cluster::new(OLD);
+    cluster.store().fill("Note", 5, 4, 1);
+    cluster
+}
+
+#[test]
+#[ignore = "thorough"]
+fn each_unmeasured_backup_of_a_frequent_schedule_is_a_run_of_its_own() {
+    let world = with_notes().world;
+    for runs in 1..=5 {
+        let backup = "col backup --all --keep-last 3 --verify --resume";
+        world.run(backup).exits(Exit::Incomplete);
+        assert_eq!(world.archives("backups").len(), 2 * runs.min(3));
+        let hidden = world.hidden("backups");
+        assert!(!hidden.iter().any(|it| it.ends_with(".repeated")));
+        world.pass_minutes(10);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resumed_run_saves_an_unmeasured_collection_again_only_with_the_nodes() {
+    for has_nodes in [false, true] {
+        let cluster = with_notes();
+        let world = &cluster.world;
+        let backup = "col backup Article Note --resume";
+        world.run_killed(backup, 1, ("GET", "/v1/schema/Note"), Moment::Before);
+        assert_eq!(world.archives("backups").len(), 1);
+
+        if has_nodes {
+            let cured = format!("{backup} {}", cluster.node_urls());
+            world.run(&cured).succeeds();
+        } else {
+            let ended = world.run(backup).exits(Exit::Incomplete);
+            ended.assert_has("--node-url");
+        }
+        assert_eq!(world.archives("backups").len(), 2 + usize::from(has_nodes));
     }
 }
 
