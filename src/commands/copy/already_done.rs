@@ -1,18 +1,23 @@
 //! Decides whether a repeated copy can skip its work, because a finished job has done it and neither collection has
 //! changed since. It activates no tenant to compare it, and says what it has left out.
+//!
+//! If the job was only unmeasured, a comparison with the addresses of the nodes supplies the proof that it lacked.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::recorded_skipped_vectors;
-use crate::commands::copy::report::KEPT_FOREIGN_OBJECTS;
+use crate::commands::copy::report::{KEPT_FOREIGN_OBJECTS, ONLY_UNMEASURED};
 use crate::commands::request::CopyOptions;
 use crate::compare::verify::stage;
 use crate::count::counted;
 use crate::error::{Error, Result};
 use crate::job::Verdict;
 use crate::journal::State;
+use crate::live::assurance::StaleReplicaCheck;
 use crate::live::identity::{check_server_address_unchanged, state_with_source_as_target};
 use crate::model::Tenant;
 use crate::receiver::{
@@ -38,6 +43,9 @@ pub(super) async fn earlier_outcome_if_still_equal(
         return Ok(None);
     }
 
+    let must_prove = state.exit_code == Some(Verdict::Incomplete.exit_code())
+        && ONLY_UNMEASURED.is_in(state)
+        && group.iter().all(|it| it.ends.source.has_node_urls());
     let mut differing = 0;
     let mut unread = Vec::new();
     for (member, planned) in (0..).zip(group) {
@@ -60,7 +68,7 @@ pub(super) async fn earlier_outcome_if_still_equal(
             check_source_still_blocked(session, planned, state).await?;
         }
 
-        let found = compare_active_tenants(session, planned, state).await?;
+        let found = compare_active_tenants(session, planned, state, must_prove).await?;
         let kept = KEPT_FOREIGN_OBJECTS.of_member(member).of(state)?;
         differing += found.differing.saturating_sub(kept.unwrap_or(0));
         unread.push(found.unread_tenants);
@@ -68,9 +76,20 @@ pub(super) async fn earlier_outcome_if_still_equal(
             let what = format!("they differ in {}", counted(differing, "object"));
             return Err(changed_target_error(planned, state, &what));
         }
+        if must_prove && !found.is_proven_equal {
+            let why = "a comparison cannot prove that it has the objects of all replicas";
+            return Err(changed_target_error(planned, state, why));
+        }
     }
 
-    let mut outcome = outcome_of_finished_job(session, state)?;
+    let mut outcome = if must_prove {
+        Outcome {
+            tally: state.tally,
+            ..Outcome::default()
+        }
+    } else {
+        outcome_of_finished_job(session, state)?
+    };
     for (planned, unread) in group.iter().zip(unread) {
         if stage::WANTED.is_in(state) {
             note_uncompared_tenants(session, &planned.request.collection, unread);
@@ -157,13 +176,16 @@ struct Findings {
     differing: u64,
     /// The number of tenants that were left out, because they are inactive in the source.
     unread_tenants: usize,
+    /// True if a proof was asked for, every object of the source was read, and none differs.
+    is_proven_equal: bool,
 }
 
-/// Compares the source with the target of a finished copy.
+/// Compares the source with the target of a finished copy. With `must_prove`, also judges the read of the replicas.
 async fn compare_active_tenants(
     session: &Session,
     planned: &CollectionPlan,
     state: &State,
+    must_prove: bool,
 ) -> Result<Findings> {
     let request = &planned.request;
     let Collection::Found(made) = &planned.target.current_collection else {
@@ -205,13 +227,31 @@ async fn compare_active_tenants(
         began: if compares_all { 0 } else { began },
         ..comparison.with_selection(&selection)
     };
-    Ok(Findings {
-        differing: comparison
-            .count_differences()
-            .await?
-            .differing_object_count(),
-        unread_tenants,
-    })
+    if !must_prove {
+        let changes = comparison.count_differences().await?;
+        return Ok(Findings {
+            differing: changes.differing_object_count(),
+            unread_tenants,
+            is_proven_equal: false,
+        });
+    }
+
+    let policy = session.context().policy.apart();
+    let name = &request.collection;
+    let mut check = StaleReplicaCheck::new(session, &policy, &ends.source, name, active);
+    loop {
+        check.record_counts_before_read().await?;
+        let changes = comparison.count_differences().await?;
+        if let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? {
+            let differing = changes.differing_object_count();
+            let is_proven = assurance.is_none_or(|it| it == ReplicaReadGuarantee::Proven);
+            return Ok(Findings {
+                differing,
+                unread_tenants,
+                is_proven_equal: is_proven && differing == 0 && unread_tenants == 0,
+            });
+        }
+    }
 }
 
 fn changed_target_error(planned: &CollectionPlan, state: &State, why: &str) -> Error {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::archive::ReplicaReadGuarantee;
 use crate::commands::copy::changes::{ALTERED, Changes};
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{MemberFacts, Synced};
@@ -13,7 +14,7 @@ use crate::commands::copy::tenants::UNCOMPARED;
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
-use crate::journal::{Note, Obligation};
+use crate::journal::{Flag, JobFolder, Note, Obligation};
 use crate::live::identity::replicas;
 use crate::live::obligations::drain;
 use crate::model::Tenant;
@@ -27,13 +28,34 @@ use crate::session::rejects::{self, RejectGroup};
 /// what applications had written.
 pub(super) const KEPT_FOREIGN_OBJECTS: Note<u64> = Note::named("kept foreign objects");
 
+/// Set in a copy whose only fault is that its read of a source was unmeasured.
+pub(super) const ONLY_UNMEASURED: Flag = Flag::named("only unmeasured");
+
 /// The outcome of a finished copy for one collection.
 pub(super) struct CollectionOutcome {
     pub summary: Summary,
+    /// True if the copy of the collection is incomplete only because its read was unmeasured.
+    is_only_unmeasured: bool,
     /// The objects that are still rejected at the end.
     pub rejects: Vec<Reject>,
     /// The collection's entry in the job's `report.json`.
     pub report: Value,
+}
+
+/// Records whether unmeasured reads are the only fault among the outcomes of `all` collections of a job. A repeated
+/// command can then complete the copy by a comparison.
+pub(super) fn record_if_only_unmeasured(
+    folder: &JobFolder,
+    all: &[CollectionOutcome],
+) -> Result<()> {
+    let has_no_other_fault =
+        |it: &CollectionOutcome| it.is_only_unmeasured || it.summary.verdict == Verdict::Complete;
+    if all.iter().any(|it| it.is_only_unmeasured) && all.iter().all(has_no_other_fault) {
+        folder.update_state(|state| ONLY_UNMEASURED.set(state))?;
+    } else if ONLY_UNMEASURED.is_in(&folder.state()?) {
+        folder.update_state(|state| ONLY_UNMEASURED.remove(state))?;
+    }
+    Ok(())
 }
 
 impl CollectionCopy<'_> {
@@ -60,6 +82,13 @@ impl CollectionCopy<'_> {
         };
         if rejects.iter().any(|it| it.reason == ALTERED) {
             summary.verdict = summary.verdict.max(Verdict::Different);
+        }
+        let mut is_only_unmeasured = false;
+        if !facts.is_source_deleted {
+            let read = self.source_assurance_recorder();
+            is_only_unmeasured = summary.verdict == Verdict::Complete
+                && read.recorded_read_assurance()? == Some(ReplicaReadGuarantee::Unmeasured);
+            summary.verdict = summary.verdict.max(read.verdict_on_read_completeness()?);
         }
         self.record_kept_foreign_objects(job)?;
         let tally = summary.tally;
@@ -89,6 +118,7 @@ impl CollectionCopy<'_> {
         }
         Ok(CollectionOutcome {
             summary,
+            is_only_unmeasured,
             rejects,
             report,
         })
@@ -169,17 +199,14 @@ impl CollectionCopy<'_> {
         })
     }
 
-    /// Returns the verdict on the replicas of source and target and on the target's indexes, and adds the reasons to
-    /// `notes`.
+    /// Returns the verdict on missing replicas and on the target's indexes. Adds the reasons to `notes`, and also those
+    /// for an unproven read of the source.
     fn replica_and_index_verdict(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let verdict = replicas::verdict_on_missing_replicas(&self.target.folder, notes)?
             .max(self.target.search_verdict_with_notes(notes)?)
             .max(self.target.verdict_on_outdated_objects(notes)?);
         notes.extend(self.source_assurance_recorder().unproven_read_notes()?);
-        Ok(verdict.max(
-            self.source_assurance_recorder()
-                .verdict_on_read_completeness()?,
-        ))
+        Ok(verdict)
     }
 
     fn summarise_copy(

@@ -10,7 +10,7 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{CopyFacts, MemberFacts};
 use crate::commands::copy::job_settings::{recorded_write_block_settings, switches_aliases};
 use crate::commands::copy::migration::{self, Participant};
-use crate::commands::copy::report::CollectionOutcome;
+use crate::commands::copy::report::{CollectionOutcome, record_if_only_unmeasured};
 use crate::commands::copy::sync;
 use crate::compare::verify::stage;
 use crate::engine::{Ends, SourceMemoryNeeds, Stage as _, Verb};
@@ -348,6 +348,7 @@ impl Verb for Copy<'_> {
             rejected: all.iter().map(|it| it.summary.tally.rejected).sum(),
             ..job.tally
         };
+        record_if_only_unmeasured(&self.receiver.folder, &all)?;
         // A second result is dropped, because it is the same each time.
         let _ = self.judged.set(all);
         Ok(self.receiver.summarize_finished_collections(tally))

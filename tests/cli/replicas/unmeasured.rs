@@ -145,6 +145,34 @@ fn an_unmeasured_copy_or_sync_exits_3() {
 
 #[test]
 #[ignore = "thorough"]
+fn the_nodes_prove_a_finished_copy_that_was_only_unmeasured() {
+    let cluster = Cluster::new(OLD);
+    let copy = "col copy Article Copy --verify --resume";
+    for _ in 0..2 {
+        let ended = cluster.world.run(copy).exits(Exit::Incomplete);
+        ended.assert_has("--node-url");
+    }
+    let cured = format!("{copy} {}", cluster.node_urls());
+    assert!(!cluster.world.run(&cured).succeeds().has("may be missing"));
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_nodes_show_what_a_finished_unmeasured_copy_lacks() {
+    let (cluster, all) = Cluster::with_gap(OLD);
+    let world = &cluster.world;
+    let copy = "col copy Article Copy --resume";
+    world.run(copy).exits(Exit::Incomplete);
+
+    let cured = format!("{copy} {}", cluster.node_urls());
+    let ended = world.run(&cured).exits(Exit::Mismatch);
+    ended.assert_has("--merge");
+    world.run(&format!("{cured} --merge --force")).succeeds();
+    assert_eq!(cluster.store().count("Copy"), all.len());
+}
+
+#[test]
+#[ignore = "thorough"]
 fn the_restore_of_an_empty_unmeasured_archive_exits_3() {
     let cluster = Cluster::new(OLD);
     let mut definition = elysiactl::sandbox::sample_definition("Note");
