@@ -101,8 +101,8 @@ fn a_resumed_run_saves_an_unmeasured_collection_again_only_with_the_nodes() {
     for has_nodes in [false, true] {
         let cluster = with_notes();
         let world = &cluster.world;
-        let backup = "col backup Article Note --resume";
-        world.run_killed(backup, 1, ("GET", "/v1/schema/Note"), Moment::Before);
+        let backup = "col backup Article Note --transport rest --resume";
+        world.run_killed(backup, 1, ("GET", "/v1/objects?class=Note"), Moment::Before);
         assert_eq!(world.archives("backups").len(), 1);
 
         if has_nodes {
