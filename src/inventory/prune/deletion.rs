@@ -9,7 +9,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::needed::UnfinishedJobs;
-use super::run_marks::mark_deleted_newest_archives;
+use super::run_marks::{mark_deleted_newest_archives, mark_newest_leftovers};
 use super::{Fate, PrunePlan, PruneRequest};
 use crate::catalog::{self, Group, Removal};
 use crate::error::Result;
@@ -43,7 +43,8 @@ pub fn prune(
 ) -> Result<PrunedArchives> {
     let storage = open_existing_destination(&request.from, &session.context().policy)?;
     let jobs = UnfinishedJobs::read(session)?;
-    let changed = groups_pruned_by_others(&*storage, plan)?;
+    let names = BTreeSet::from_iter(storage.list("")?.into_iter().map(|(name, _)| name));
+    let changed = groups_pruned_by_others(&*storage, &names, plan)?;
     for group in &changed {
         session.warn(&format!(
             "no archive of `{}` is deleted, because another process is deleting its archives; run `elysiactl backups prune` again",
@@ -52,7 +53,9 @@ pub fn prune(
     }
 
     // A full disk must not prevent the deletion that frees it.
-    if let Err(error) = mark_deleted_newest_archives(session, &*storage, plan) {
+    let marked = mark_deleted_newest_archives(session, &*storage, plan)
+        .and_then(|()| mark_newest_leftovers(session, &*storage, &names, plan));
+    if let Err(error) = marked {
         session.warn(&format!(
             "the deleted archives count as lost until the next backup: {error}"
         ));
@@ -165,12 +168,11 @@ fn remove_old_revisions(
 }
 
 /// The groups that have lost an archive which the `plan` keeps, because another process is pruning them.
-fn groups_pruned_by_others(storage: &dyn Storage, plan: &PrunePlan) -> Result<BTreeSet<Group>> {
-    let names: BTreeSet<String> = storage
-        .list("")?
-        .into_iter()
-        .map(|(name, _)| name)
-        .collect();
+fn groups_pruned_by_others(
+    storage: &dyn Storage,
+    names: &BTreeSet<String>,
+    plan: &PrunePlan,
+) -> Result<BTreeSet<Group>> {
     let deleted = catalog::leftovers(names.iter().map(String::as_str));
     let mut changed = BTreeSet::new();
     for kept in plan.verdicts.iter().filter(|it| it.fate != Fate::Deleted) {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Fate, PrunePlan};
-use crate::catalog::{order_in_archive_name, split_collection_from_archive_name};
+use crate::catalog::{archive_exists, order_in_archive_name, split_collection_from_archive_name};
 use crate::error::Result;
 use crate::inventory::runs::Runs;
 use crate::session::Session;
@@ -61,6 +61,43 @@ pub(super) fn mark_deleted_newest_archives(
             if kept.is_some_and(|it| order_in_archive_name(file) > *it)
                 && (deleted.contains(file) || was_pruned(file))
                 && !run.is_deleted_on_purpose(saved)
+            {
+                run.mark_deleted_on_purpose(storage, saved)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Marks the archives whose deletion the `plan` finishes, if the `names` at the destination have only earlier ones of
+/// their collections. If 0.1.13 or earlier has begun that deletion, its only sign goes with the last files.
+pub(super) fn mark_newest_leftovers(
+    session: &Session,
+    storage: &dyn Storage,
+    names: &BTreeSet<String>,
+    plan: &PrunePlan,
+) -> Result<()> {
+    let mut leftovers = BTreeSet::from_iter(plan.leftovers.iter().map(String::as_str));
+    let mut last_kept = BTreeMap::new();
+    for name in names.iter().filter(|it| !leftovers.contains(it.as_str())) {
+        if let Some(collection) = collection_in_name(name) {
+            let last = last_kept.entry(collection).or_insert(None);
+            *last = order_in_archive_name(name).max(*last);
+        }
+    }
+    leftovers.retain(|file| {
+        let kept = collection_in_name(file).and_then(|it| last_kept.get(it));
+        kept.is_some_and(|it| order_in_archive_name(file) > *it)
+    });
+    if leftovers.is_empty() {
+        return Ok(());
+    }
+
+    for run in Runs::read(session, storage, None)?.0 {
+        for saved in run.archives() {
+            if leftovers.contains(saved.file.as_str())
+                && !run.is_deleted_on_purpose(saved)
+                && !archive_exists(storage, &saved.file)?
             {
                 run.mark_deleted_on_purpose(storage, saved)?;
             }

@@ -313,6 +313,22 @@ fn an_archive_that_rm_has_deleted_is_not_lost() {
 
 #[test]
 #[ignore = "thorough"]
+fn an_archive_is_not_lost_if_a_prune_finishes_a_deletion_that_has_marked_no_run() {
+    let world = grown(&["B"]);
+    let path = newest(&world, "A");
+    let file = path.file_name().unwrap().to_str().unwrap();
+    // This is what `backups rm` of 0.1.13 leaves.
+    remove_file(path.join("manifest.json")).unwrap();
+    let mark = r#"{"version":1,"time":"2020-01-01T00:00:00Z"}"#;
+    std::fs::write(world.at(&format!("out/.{file}.deleted")), mark).unwrap();
+
+    world.run("backups prune --keep-last 9 --force").succeeds();
+    assert!(!path.exists());
+    assert_nothing_is_lost(&world);
+}
+
+#[test]
+#[ignore = "thorough"]
 fn an_encrypted_archive_of_a_part_that_is_moved_away_is_not_lost() {
     for (flags, exit) in [("--skip-vectors", Exit::Done), ("", Exit::Difference)] {
         let world = plain(&["A"]);
