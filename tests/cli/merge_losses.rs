@@ -118,6 +118,19 @@ fn a_merge_keeps_and_reports_an_object_that_would_lose_its_vector() {
 }
 
 #[test]
+fn a_dry_run_counts_the_objects_that_a_merge_would_not_overwrite() {
+    let world = staging_and_live();
+    for merge in MERGES {
+        let plan = |flags: &str| world.run(&format!("{merge} {flags}")).succeeds();
+        plan("--dry-run").assert_has_words(
+            "different: 2 existing objects (overwritten, except 1 that would lose a value or a \
+             vector); equal: 1; new: 1",
+        );
+        plan("--dry-run --force-schema").assert_has_words("3 existing objects (overwritten);");
+    }
+}
+
+#[test]
 #[ignore = "thorough"]
 fn only_a_flag_lets_a_merge_erase_a_vector() {
     for merge in MERGES {

@@ -53,6 +53,9 @@ pub(super) struct Changes {
     #[serde(default)]
     pub vanished: u64,
     pub changed: u64,
+    /// How many of the `changed` objects have a value or a vector that a merge must not erase. No job records it.
+    #[serde(skip)]
+    pub protected: u64,
     pub removed: u64,
     /// The number of activated tenants whose object count differs from the number of objects that the copy has read.
     pub uncounted: u64,
@@ -353,6 +356,7 @@ impl Comparison {
             some.changed
                 .iter()
                 .for_each(|(_, change)| changes.count_change(*change));
+            changes.protected += some.protected;
         }
         Ok(changes)
     }
@@ -454,13 +458,12 @@ impl Comparison {
                 found.equal.push((key.clone(), i64::MAX));
                 continue;
             };
-            if theirs
-                .get(key)
-                .is_some_and(|theirs| content.equals_existing_object(theirs))
-            {
+            let stored = theirs.get(key);
+            if stored.is_some_and(|it| content.equals_existing_object(it)) {
                 found.equal.push((key.clone(), content.times.updated));
             } else {
                 found.changed.push((key.clone(), Change::Changed));
+                found.protected += u64::from(stored.is_some_and(|it| it.erased_parts().is_some()));
             }
         }
         Ok(())
@@ -526,6 +529,8 @@ impl Comparison {
 pub(super) struct ComparedGroup {
     /// The objects that differ, each with the kind of its difference. Those of one kind are sorted by key.
     pub changed: Vec<(Key, Change)>,
+    /// How many of the `changed` objects have a value or a vector that a merge must not erase.
+    pub protected: u64,
     /// Objects whose contents were compared and are equal, with their update times in the source. The time is the
     /// largest possible one if the source no longer has the object.
     pub equal: Vec<(Key, i64)>,

@@ -125,6 +125,7 @@ async fn count_conflicts(
     let others = different + new + found.counts.repeated;
     Ok(ConflictCounts {
         different,
+        protected: found.counts.protected,
         equal: found.one.objects.saturating_sub(others),
         new,
     })

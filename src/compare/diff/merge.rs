@@ -66,21 +66,33 @@ impl Side {
         source: &Side,
         protected: &ProtectedParts,
         wanted: &BTreeSet<Key>,
-    ) -> Result<BTreeMap<Key, ObjectContent>> {
+    ) -> Result<StatedParts> {
         let (Some(stored), Some(incoming)) = (&self.page, &source.page) else {
-            return Ok(BTreeMap::new());
+            return Ok(StatedParts::default());
         };
         let partial = protected.names_in_partial_objects(&*incoming.objects, wanted)?;
         if partial.is_empty() {
-            return Ok(BTreeMap::new());
+            return Ok(StatedParts::default());
         }
         let mut collector = ContentCollector::new(self.shape.clone(), |_: &Key| true);
         let hidden = protected.walk_stated_parts(&*stored.objects, &partial, &mut collector)?;
         let contents = collector.finish().into_iter();
-        Ok(contents
-            .filter(|(key, _)| hidden.contains_key(key))
-            .collect())
+        let contents = contents.filter(|(key, _)| hidden.contains_key(key));
+        let erased = hidden.iter().filter(|(_, parts)| !parts.is_empty());
+        Ok(StatedParts {
+            contents: contents.collect(),
+            protected: erased.map(|(key, _)| key.clone()).collect(),
+        })
     }
+}
+
+/// The target's objects that have parts about which the source says nothing.
+#[derive(Default)]
+struct StatedParts {
+    /// The contents of the objects without these parts.
+    contents: BTreeMap<Key, ObjectContent>,
+    /// The objects in which such a part is not empty, so that a merge does not overwrite them.
+    protected: BTreeSet<Key>,
 }
 
 impl KeyStream for Side {
@@ -281,7 +293,8 @@ impl<'a> Merge<'a> {
             return Ok(());
         };
         let keys = undecided.keys().cloned().collect();
-        let keeping = self.keys_equal_in_stated_parts(&keys, computed)?;
+        let stated = self.stated_parts_in_target(&keys, computed)?;
+        let keeping = self.keys_equal_in_stated_parts(&stated.contents, computed)?;
         let parts = if computed.names.is_empty() && self.judge.judge_of_parts().is_none() {
             BTreeMap::new()
         } else {
@@ -308,32 +321,46 @@ impl<'a> Merge<'a> {
                 let parts = parts.get(&key).map_or(&[][..], Vec::as_slice);
                 judgement = judge.classify_parts(&key, in_target, parts, computed)?;
             }
+            if matches!(judgement, Judgement::Differs) && stated.protected.contains(&key) {
+                self.counts.protected += 1;
+            }
             self.count_difference(judgement, Change::Different, key);
         }
         Ok(())
     }
 
-    /// Those `wanted` objects on the current pages that have parts in the target about which the source says nothing,
-    /// and that differ in nothing else but `computed` vectors.
-    fn keys_equal_in_stated_parts(
+    /// Those `wanted` objects on the current pages that have parts in the target about which the source says nothing.
+    fn stated_parts_in_target(
         &self,
         wanted: &BTreeSet<Key>,
         computed: &ComputedVectors,
-    ) -> Result<BTreeSet<Key>> {
+    ) -> Result<StatedParts> {
         let Some(protected) = self.judge.parts_target_may_keep() else {
-            return Ok(BTreeSet::new());
+            return Ok(StatedParts::default());
         };
         let (mut source, mut target) = self.sides.streams();
         if computed.is_target_first {
             std::mem::swap(&mut source, &mut target);
         }
-        let stored = target.parse_stated_parts(source, protected, wanted)?;
+        target.parse_stated_parts(source, protected, wanted)
+    }
+
+    /// Those of the target's `stored` objects whose stated parts differ from the source's in nothing but `computed`
+    /// vectors.
+    fn keys_equal_in_stated_parts(
+        &self,
+        stored: &BTreeMap<Key, ObjectContent>,
+        computed: &ComputedVectors,
+    ) -> Result<BTreeSet<Key>> {
         if stored.is_empty() {
             return Ok(BTreeSet::new());
         }
+        let (one, two) = self.sides.streams();
+        let source = if computed.is_target_first { two } else { one };
+        let wanted = BTreeSet::from_iter(stored.keys().cloned());
 
         let mut equal = BTreeSet::new();
-        for (key, incoming) in source.parse_wanted_objects(wanted)? {
+        for (key, incoming) in source.parse_wanted_objects(&wanted)? {
             let parts = match stored.get(&key) {
                 Some(stored) if computed.is_target_first => stored.parts_that_differ(&incoming),
                 Some(stored) => incoming.parts_that_differ(stored),

@@ -91,6 +91,8 @@ pub struct Counts {
     pub extra: u64,
     /// The number of objects that both ends have with different contents.
     pub different: u64,
+    /// How many of the `different` objects have a value or a vector that a merge must not erase. No job records it.
+    pub protected: u64,
     /// The number of objects that repeat a key at the same end. The first object with each key is not counted.
     pub repeated: u64,
     /// The number of objects that were not compared, because they could not be read at one of the ends.
@@ -117,6 +119,7 @@ impl Counts {
         self.missing += objects.missing;
         self.extra += objects.extra;
         self.different += objects.different;
+        self.protected += objects.protected;
         self.repeated += objects.repeated;
         self.unreadable += objects.unreadable;
         for (why, count) in objects.explained {

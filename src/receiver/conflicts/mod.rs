@@ -222,13 +222,19 @@ pub(crate) fn describe_conflict_policy(policy: ConflictPolicy) -> &'static str {
 }
 
 /// The words that follow the number of differing objects in a plan, and say what the conflict policy does with them,
-/// such as " (kept)".
-pub(crate) fn conflict_outcome_label(policy: ConflictPolicy) -> &'static str {
+/// such as " (kept)". No policy overwrites the `protected` ones among them.
+pub(crate) fn conflict_outcome_label(policy: ConflictPolicy, protected: u64) -> String {
+    let except = if protected > 0 {
+        let count = grouped(protected);
+        format!(", except {count} that would lose a value or a vector")
+    } else {
+        String::new()
+    };
     match policy {
-        ConflictPolicy::Overwrite => " (overwritten)",
-        ConflictPolicy::Skip => " (kept)",
-        ConflictPolicy::Newer => " (overwritten unless newer)",
-        ConflictPolicy::Fail => "",
+        ConflictPolicy::Overwrite => format!(" (overwritten{except})"),
+        ConflictPolicy::Skip => " (kept)".to_owned(),
+        ConflictPolicy::Newer => format!(" (overwritten unless newer{except})"),
+        ConflictPolicy::Fail => String::new(),
     }
 }
 

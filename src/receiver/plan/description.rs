@@ -132,6 +132,8 @@ impl TargetPlan {
 /// collection.
 pub(crate) struct ConflictCounts {
     pub different: u64,
+    /// How many of the `different` objects are not overwritten, because they would lose a value or a vector.
+    pub protected: u64,
     pub equal: u64,
     pub new: u64,
 }
@@ -153,7 +155,7 @@ impl ConflictCounts {
         format!(
             "different: {}{}; equal: {}; new: {}",
             counted(self.different, "existing object"),
-            conflict_outcome_label(policy),
+            conflict_outcome_label(policy, self.protected),
             grouped(self.equal),
             grouped(self.new)
         )

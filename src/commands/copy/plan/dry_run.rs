@@ -124,6 +124,7 @@ async fn run_checks_and_describe_conflicts(
     let all = selected.unwrap_or(planned.seen.count);
     let counts = ConflictCounts {
         different: changes.changed,
+        protected: changes.protected,
         equal: all.saturating_sub(changes.changed + new),
         new,
     };
