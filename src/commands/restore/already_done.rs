@@ -22,9 +22,10 @@ use crate::model::{Tenant, matches_glob};
 use crate::pipe::Selection;
 use crate::receiver::{
     are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
+    reports_prevented_loss,
 };
 use crate::recorded::{RecordedJob, past};
-use crate::session::{Outcome, Session, add_to_report, outcome_of_finished_job};
+use crate::session::{Outcome, Session, add_to_report, outcome_of_finished_job, rejects};
 use crate::weaviate::{Collection, TenantStatus};
 
 /// The outcome of the finished job with this `state`, or `None` if the restore must run again because a target has
@@ -45,6 +46,9 @@ pub(super) async fn earlier_outcome_if_unchanged(
 
     let mut verified = Vec::new();
     for planned in group {
+        if is_merge && may_erase_what_was_kept(session, planned, state)? {
+            return Ok(None);
+        }
         let is_in_use = planned.target.is_alias_already_switched() && stage::WANTED.is_in(state);
         let is_wanted = planned.request.verify && !session.is_dry_run && !is_in_use;
         if (is_wanted || is_merge) && planned.request.restores_objects(&planned.archive) {
@@ -108,6 +112,23 @@ pub(super) async fn earlier_outcome_if_unchanged(
         outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
     }
     Ok(Some(report_job_already_done(session, state, done, outcome)))
+}
+
+/// True if the command has `--force-schema`, and the finished job with this `state` has kept objects to prevent a loss.
+/// Their rejection advises that flag, which is no part of a job's identity.
+fn may_erase_what_was_kept(
+    session: &Session,
+    planned: &ArchivePlan,
+    state: &State,
+) -> Result<bool> {
+    if !planned.request.force_schema {
+        return Ok(false);
+    }
+    let folder = session.state.open_job(&state.job)?;
+    let reasons = rejects::read_grouped_by_reason(&folder, Some(planned.target.member))?;
+    Ok(reasons
+        .iter()
+        .any(|it| reports_prevented_loss(&it.to_sentence())))
 }
 
 /// Tells the user that the restore undoes later changes, if it overwrites a collection into which a finished job has
