@@ -47,6 +47,11 @@ impl IndexCheck<'_> {
         if !self.live.client.has_many_tenants(&self.live.name) {
             return Ok(false);
         }
+        self.indexes_synchronously().await
+    }
+
+    /// True if the server says that it indexes each batch at once; the answer is cached.
+    pub async fn indexes_synchronously(&self) -> Result<bool> {
         let retries = self.live.policy.progress.retries();
         let known = self
             .no_queue

@@ -183,6 +183,21 @@ fn a_job_without_flushes_succeeds_unless_a_restart_is_proven() {
 
 #[test]
 #[ignore = "thorough"]
+fn a_flush_does_not_vouch_for_a_graph_that_a_queue_fills() {
+    for has_queue in [false, true] {
+        let world = dot_world();
+        let words = command(&world, "restore");
+        if has_queue {
+            world.store().queue_vectors(40);
+        }
+        cut_once(&world, BATCH);
+        let ended = world.run(&words).succeeds();
+        assert_eq!(ended.has(PARTLY_CHECKED), has_queue, "{ended:#?}");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_restart_without_flushes_harms_no_collection_without_vectors() {
     let world = world_with(&json!({"vectorIndexConfig": {"distance": "dot"}})).over_rest();
     world.store().fill("Article", 30, 0, 1);

@@ -271,6 +271,10 @@ impl<'a> MakeSearchableStage<'a> {
                 }
                 doubt => doubt,
             };
+            if self.check.are_batches_flushed && self.check.graph_doubt != GraphDoubt::None {
+                // A queue adds the vectors to the graph after the flush of their batch.
+                self.check.are_batches_flushed = self.check.indexes_synchronously().await?;
+            }
 
             let split = self.check.split_tenant_count();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
