@@ -155,7 +155,9 @@ fn row(id: u128, properties: &Value) -> Value {
 fn keeps_a_write(scene: &Scene, command: &str) {
     let command = format!("{command} --verify --resume");
     let (ended, written) = scene.run_beside(&command, || scene.write_as_application(LATE));
-    ended.succeeds().assert_has_words(ONE_KEPT);
+    let ended = ended.succeeds();
+    ended.assert_has_words(ONE_KEPT);
+    assert!(!ended.has("--on-conflict"), "{ended:#?}");
     scene.assert_only_kept(&written);
     scene.world.run(&command).succeeds();
     scene.assert_only_kept(&written);

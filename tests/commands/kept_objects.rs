@@ -79,7 +79,7 @@ fn verify_after_change(command: &str, policy: &str, has_references: bool, later:
         "{command} {FLAGS} --on-conflict {policy} --verify"
     ));
     let kept = if later == 0 { 1 } else { 2 };
-    ended.assert_has_words(&format!("were kept because of --on-conflict: {kept}"));
+    ended.assert_has_words(&format!("differ and were kept: {kept}"));
     assert_eq!(ended.has("only these objects with --ids"), later == 0);
     ended.code.unwrap()
 }

@@ -26,7 +26,7 @@ use crate::session::Session;
 use crate::sync::Mutex;
 use crate::weaviate::{Client, with_names};
 
-/// Says whether `--on-conflict` allows an object to differ. It gets the times in the target and in the source.
+/// Says whether an object may differ because the job has kept it. It gets the times in the target and in the source.
 pub(super) type IsKept<'a> = &'a (dyn Fn(&Key, Times, Times) -> bool + Sync);
 
 /// The part of an archive that a restore has written, and the collection to which it was written.
@@ -247,7 +247,7 @@ impl Judge for SubsetJudge {
     }
 }
 
-pub(super) const KEPT: &str = "existing objects that differ and were kept because of --on-conflict";
+pub(super) const KEPT: &str = "existing objects that differ and were kept";
 
 struct RestoreJudge<'a> {
     computed: ComputedVectors,
