@@ -258,6 +258,17 @@ fn a_job_that_is_killed_in_its_first_pass_ends_exact_without_a_later_list() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn an_object_that_is_refused_for_a_missing_target_is_not_read_back() {
+    let scene = Scene::new().with_dead_references();
+    let words = scene.restore("Book Writer --resume --transport rest");
+    // The first list is replaced when the first pass has ended.
+    scene.target.run_killed(&words, 1, REPLACE, Moment::Before);
+    let second_book = format!("/v1/objects/Book/{}", id(2));
+    assert_eq!(scene.count(("GET", &second_book)), 0);
+}
+
+#[test]
 fn dead_references_make_a_restore_incomplete_and_are_named() {
     let scene = Scene::new().with_dead_references();
     let ended = scene.run(&scene.restore("Book Writer"));

@@ -40,6 +40,7 @@ impl SinkFactory<'_> {
         }
         let properties = self.target.early_references.properties.clone();
         let sink = self.object_sink_with_references_in(&properties)?;
+        let sink = sink.without_reading_rejects_back();
         Ok(Some(LinkedObjectWriter { sink, properties }))
     }
 }

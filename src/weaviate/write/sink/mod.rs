@@ -80,6 +80,8 @@ pub struct CollectionSink {
     repeats: Option<ReindexOnRetry>,
     /// Set if objects are sent with their references, which needs REST.
     renaming: Option<ReferenceRenamer>,
+    /// False if nobody reports the refused objects, so that they are not read back.
+    reports_rejects: bool,
 }
 
 impl CollectionSink {
@@ -107,6 +109,7 @@ impl CollectionSink {
             first: FirstBatchGate::already_open(),
             repeats: None,
             renaming: None,
+            reports_rejects: true,
         })
     }
 
@@ -136,6 +139,14 @@ impl CollectionSink {
         self.rules.keep_references();
         let renaming = Some(renaming);
         CollectionSink { renaming, ..self }
+    }
+
+    /// Spares the reads of refused objects, for a caller that writes them again and does not report them.
+    pub(crate) fn without_reading_rejects_back(self) -> Self {
+        CollectionSink {
+            reports_rejects: false,
+            ..self
+        }
     }
 
     /// Rejects objects that do not meet these requirements.
@@ -520,7 +531,7 @@ impl CollectionSink {
     /// Reads refused objects back, because an object may be stored although the server reported FAILED. It stays
     /// rejected with the server's text, to which a note is added if the collection has an object with its id.
     async fn annotate_stored_rejects(&self, batch: &mut Batch) -> Result<()> {
-        while batch.read_back < batch.request.len() {
+        while self.reports_rejects && batch.read_back < batch.request.len() {
             let index = batch.read_back;
             if let Some(ObjectWriteOutcome::Rejected(reason)) = &batch.settled[index] {
                 let key = batch.request.key(index).clone();
