@@ -66,6 +66,7 @@ pub(crate) use read::times::{MAX_CLOCK_SKEW_MS, TenantWriteCheck};
 pub(crate) use references::with_multi_tenancy_enabled;
 pub(crate) use references::{
     DeadListJudge, DeadListWay, ReferenceRenamer, is_inactive_tenant_message,
+    is_missing_target_message,
 };
 pub use references::{
     ReferenceSink, referring, split_references, with_name, with_names, with_properties,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use elysiactl::sandbox::{Activity, Settings, Store};
+use elysiactl::sandbox::{Activity, ObjectFault, Settings, Store};
 use serde_json::{Value, json};
 use support::program::{Ended, Exit, Moment, World};
 use uuid::Uuid;
@@ -266,6 +266,22 @@ fn an_object_that_is_refused_for_a_missing_target_is_not_read_back() {
     scene.target.run_killed(&words, 1, REPLACE, Moment::Before);
     let second_book = format!("/v1/objects/Book/{}", id(2));
     assert_eq!(scene.count(("GET", &second_book)), 0);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_object_that_is_stored_although_it_was_refused_is_indexed() {
+    let scene = Scene::new();
+    let restore = scene.restore("Book Writer --transport rest");
+    let faults = scene.target.sandbox.faults();
+    faults.fail_object(id(1), ObjectFault::Stored);
+    // The third write has the first two books with their references.
+    let running = scene.target.start_held(&restore, 4, WRITE);
+    faults.clear();
+
+    running.wait().succeeds();
+    scene.assert_exact();
+    assert_eq!(scene.target.store().unfindable("Book"), []);
 }
 
 #[test]

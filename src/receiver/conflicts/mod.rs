@@ -170,6 +170,15 @@ pub(crate) struct ConflictBatch {
     unsent: Vec<TenantTally>,
 }
 
+impl ConflictBatch {
+    /// Marks these objects to be indexed again. It has no effect in a merge that has yet to decide about the batch.
+    pub(super) fn mark_for_reindex(&self, keys: &[Key]) {
+        if let Some(batch) = &self.batch {
+            batch.mark_for_reindex(keys.iter().cloned());
+        }
+    }
+}
+
 /// Adds the final decision about one object to the result of its batch, which has so far counted the object as
 /// accepted. Updates the receipt's counts, and the lists of rejected and unwritten objects.
 fn count_conflict_decision(applied: &mut Applied, key: Key, decision: ConflictDecision) {

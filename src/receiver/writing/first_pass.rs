@@ -182,6 +182,7 @@ impl FirstPassSink {
             self.sink.note_stored_by_other_sink();
         }
         batch.sent = self.encode_without(batch, |key| !is_own(key) || linked.keys.contains(key))?;
+        batch.sent.mark_for_reindex(&linked.doubted);
         batch.linked = Some(linked);
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::job::Lane;
 use crate::model::{Key, Times};
 use crate::pipe::{Page, Sink, Vector, Visit};
 use crate::receiver::writing::sinks::SinkFactory;
-use crate::weaviate::CollectionSink;
+use crate::weaviate::{CollectionSink, is_missing_target_message};
 
 /// Writes objects together with their early references.
 pub(super) struct LinkedObjectWriter {
@@ -30,6 +30,8 @@ pub(super) struct LinkedObjects {
     pub keys: HashSet<Key>,
     /// The size of their request.
     pub bytes: u64,
+    /// The refused objects that may be stored and not indexed, which a plain write would not change.
+    pub doubted: Vec<Key>,
 }
 
 impl SinkFactory<'_> {
@@ -79,11 +81,18 @@ impl LinkedObjectWriter {
         }
         let applied = self.sink.apply(&mut batch.request).await?;
         let mut keys = batch.keys.clone();
-        for refused in &applied.rejects {
+        let mut doubted = Vec::new();
+        for refused in applied.rejects {
             keys.remove(&refused.key);
+            if !is_missing_target_message(&refused.reason) {
+                doubted.push(refused.key);
+            }
         }
-        let bytes = applied.receipt.bytes;
-        Ok(LinkedObjects { keys, bytes })
+        Ok(LinkedObjects {
+            keys,
+            bytes: applied.receipt.bytes,
+            doubted,
+        })
     }
 }
 

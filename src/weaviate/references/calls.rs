@@ -49,6 +49,11 @@ pub(crate) fn is_inactive_tenant_message(words: &str) -> bool {
     words.contains("tenant not active")
 }
 
+/// True if a refusal is about the missing target of a reference. The server finds that before it stores anything.
+pub(crate) fn is_missing_target_message(words: &str) -> bool {
+    words.contains("no object with id")
+}
+
 /// True if a refusal is about a deleted tenant. It does not say in which collection.
 pub(super) fn is_deleted_tenant_message(words: &str) -> bool {
     words.contains("tenant not found")
@@ -154,7 +159,7 @@ impl Client {
             _ if is_transient_reason(&words) => Err(Error::transient(format!(
                 "the server cannot {doing} now: {words}"
             ))),
-            _ if words.contains("no object with id") => Ok(ReferenceWriteOutcome::Dangling),
+            _ if is_missing_target_message(&words) => Ok(ReferenceWriteOutcome::Dangling),
             _ => Ok(ReferenceWriteOutcome::Refused(words)),
         }
     }

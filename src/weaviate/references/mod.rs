@@ -25,7 +25,7 @@ mod sink;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use calls::is_inactive_tenant_message;
+pub(crate) use calls::{is_inactive_tenant_message, is_missing_target_message};
 pub(crate) use dead_lists::{DeadListJudge, DeadListWay};
 pub(crate) use definition::with_multi_tenancy_enabled;
 pub use definition::{
