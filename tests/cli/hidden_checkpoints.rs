@@ -1,9 +1,11 @@
 //! Without an index key, a checkpoint still shows nothing that encrypted archives hide.
 
+use std::io::Write as _;
 use std::path::Path;
+use std::process::Command;
 
 use elysiactl::sandbox::sample_definition;
-use support::program::{Exit, Moment, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 const BACKUP: &str = "col backup Shop -o out --encrypt-to @public --batch-size 2 --workers 1";
 const CHECKPOINT: &str = "--checkpoint shared";
@@ -152,6 +154,77 @@ fn a_restore_encrypts_its_checkpoint_for_the_passphrase_of_its_archive() {
     let world = world();
     std::fs::write(world.at("key"), "four words or so").unwrap();
     restore_is_hidden_and_resumes(&world, "col backup Shop -o out --passphrase-file key");
+}
+
+/// The command with these `words`, whose standard input is a pipe with the text of the file `key`.
+fn with_piped_key(world: &World, words: &str) -> Command {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    let key = std::fs::read(world.at("key")).unwrap();
+    writer.write_all(&key).unwrap();
+    let mut command = world.command(words);
+    command.stdin(reader);
+    command
+}
+
+fn run_with_piped_key(world: &World, words: &str) -> Ended {
+    start(with_piped_key(world, words)).wait()
+}
+
+/// Kills a restore that has read its key from a pipe, and returns the id of its job.
+fn kill_restore_with_piped_key(world: &World) -> String {
+    let archive = world.run(BACKUP).succeeds().path();
+    let restore = format!(
+        "col restore {} --name Copy --decrypt-with /dev/stdin --batch-size 2 --workers 1 {CHECKPOINT}",
+        archive.display()
+    );
+    world.kill_command(with_piped_key(world, &restore), 2, BATCH, Moment::Before);
+    let list = format!("jobs ls --json --index-key key {CHECKPOINT}");
+    let listed = world.run(&list).succeeds().json();
+    listed[0]["job"].as_str().unwrap().to_owned()
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_resume_reads_the_key_of_its_checkpoint_from_a_pipe() {
+    for words in [
+        "col restore --resume",
+        "col restore --resume --decrypt-with /dev/stdin",
+        "jobs resume ID",
+    ] {
+        let world = world();
+        let words = words.replace("ID", &kill_restore_with_piped_key(&world));
+        run_with_piped_key(&world, &format!("{words} {CHECKPOINT}")).succeeds();
+        world.assert_equal("Shop", "Copy");
+        assert_hidden(&world);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_restore_is_cancelled_with_its_key_at_another_path() {
+    for key in ["key", "/dev/stdin"] {
+        let world = world();
+        let id = kill_restore_with_piped_key(&world);
+        let cancel = format!("jobs cancel {id} {CHECKPOINT}");
+        world
+            .run(&cancel)
+            .exits(Exit::Unauthorised)
+            .assert_says("--decrypt-with");
+        run_with_piped_key(&world, &format!("{cancel} --decrypt-with {key}")).succeeds();
+        let list = format!("jobs ls --unfinished --json --index-key key {CHECKPOINT}");
+        assert!(!world.run(&list).succeeds().stdout.contains(&id));
+        assert_hidden(&world);
+    }
+}
+
+#[test]
+fn a_job_that_needs_no_key_is_cancelled_although_a_variable_names_a_missing_one() {
+    let world = world();
+    let backup = "col backup Shop -o out --batch-size 2 --workers 1";
+    world.run_killed(backup, 2, PAGE, Moment::Before);
+    let mut cancel = world.command(&format!("jobs cancel {}", world.unfinished().unwrap()));
+    cancel.env("ELYSIACTL_DECRYPT_WITH", "missing");
+    start(cancel).wait().succeeds();
 }
 
 #[test]

@@ -3,9 +3,11 @@
 //! There is one keyring for the process, like an agent for SSH. So whoever opens an archive need not know whether it is
 //! encrypted, and no secret is part of a request, which is stored.
 
+use std::collections::BTreeMap;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
-use secrecy::SecretString;
+use secrecy::{ExposeSecret as _, SecretString};
 
 use super::{Encryption, PrivateKey, SCRYPT_LOCK, decrypt};
 use crate::error::{Error, Kind, Result};
@@ -43,12 +45,21 @@ struct Keyring {
     passphrase: Option<SecretString>,
     /// Index keys, and the keys of archives and checkpoints that were opened.
     others: Vec<PrivateKey>,
+    /// Files that are read only if nothing else opens a checkpoint.
+    offered: Vec<PathBuf>,
+    /// True if a pipe may be read because a checkpoint names it.
+    reads_recorded_pipes: bool,
+    /// The text of each pipe that was read, by its absolute path. A pipe gives it only once.
+    piped: BTreeMap<PathBuf, SecretString>,
 }
 
 static KEYRING: Mutex<Keyring> = Mutex::new(Keyring {
     files: Vec::new(),
     passphrase: None,
     others: Vec::new(),
+    offered: Vec::new(),
+    reads_recorded_pipes: false,
+    piped: BTreeMap::new(),
 });
 
 /// Adds the private keys in a file, or the passphrase that is its only line.
@@ -61,6 +72,29 @@ pub(crate) fn add_keys_or_passphrase(path: &Path) -> Result<()> {
 /// The files that the user has passed to decrypt with.
 pub(super) fn secret_files() -> Vec<SecretFile> {
     KEYRING.lock().files.clone()
+}
+
+/// Notes files with keys or passphrases that may open a checkpoint, without reading them.
+pub(crate) fn offer_for_checkpoint(paths: impl IntoIterator<Item = PathBuf>) {
+    KEYRING.lock().offered.extend(paths);
+}
+
+/// Lets a checkpoint be opened with the pipe that it names. Reading a pipe waits for its writer, so this is only for a
+/// command that would otherwise fail.
+pub(crate) fn allow_recorded_pipes() {
+    KEYRING.lock().reads_recorded_pipes = true;
+}
+
+/// The files that may open a checkpoint which names the file `recorded`, in the order in which they are to be tried.
+pub(super) fn files_for_checkpoint(recorded: &Path) -> Vec<PathBuf> {
+    let keyring = KEYRING.lock();
+    let mut files = keyring.offered.clone();
+    if recorded.is_file() {
+        files.insert(0, recorded.to_owned());
+    } else if keyring.reads_recorded_pipes && is_pipe(recorded) {
+        files.push(recorded.to_owned());
+    }
+    files
 }
 
 /// Adds a key that opens no objects, so that [`find_by_public_key`] finds it.
@@ -195,8 +229,22 @@ fn read_secret_file(path: &Path) -> Result<String> {
         )
         .with_hint("pass the name of the file that has the key"));
     }
-    read_small_text(path)
-        .map_err(|cause| unusable_file_error(path, "cannot be read").with_cause(cause))
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    if let Some(text) = KEYRING.lock().piped.get(&absolute) {
+        return Ok(text.expose_secret().to_owned());
+    }
+
+    let is_read_once = !path.is_file();
+    let text = read_small_text(path)
+        .map_err(|cause| unusable_file_error(path, "cannot be read").with_cause(cause))?;
+    if is_read_once {
+        KEYRING.lock().piped.insert(absolute, text.as_str().into());
+    }
+    Ok(text)
+}
+
+fn is_pipe(path: &Path) -> bool {
+    path.metadata().is_ok_and(|it| it.file_type().is_fifo())
 }
 
 /// Parses the private keys in the text of a key file. No message quotes the file.

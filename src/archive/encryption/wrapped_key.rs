@@ -3,7 +3,7 @@
 //! The private half travels with that data, encrypted for the secret that opens the archive. So that secret is all that
 //! a reader needs, and a passphrase costs its scrypt only once, however many files there are.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use secrecy::ExposeSecret as _;
 
@@ -64,17 +64,18 @@ impl WrappedKey {
         })
     }
 
-    /// The private half, if a secret of the keyring or the one in `self.file` opens it. That file does not join the
-    /// keyring, so it opens no archive.
+    /// The private half, if a secret of the keyring, of `self.file` or of an offered file opens it. Those files do not
+    /// join the keyring, so they open no archive.
     pub fn open(&self) -> Option<PrivateKey> {
         if let Some(key) = keyring::find_by_public_key(&self.public) {
             return Some(key);
         }
-        let with_own_file = || {
-            let path = Some(Path::new(&self.file)).filter(|it| it.is_file())?;
-            keyring::decrypt_with(&self.wrapped, &[SecretFile::read(path).ok()?], &[])
+        let with_files = || {
+            let paths = keyring::files_for_checkpoint(&self.file);
+            let mut files = paths.iter().filter_map(|it| SecretFile::read(it).ok());
+            files.find_map(|it| keyring::decrypt_with(&self.wrapped, &[it], &[]))
         };
-        let text = keyring::decrypt_with_any_key(&self.wrapped).or_else(with_own_file)?;
+        let text = keyring::decrypt_with_any_key(&self.wrapped).or_else(with_files)?;
         let key = PrivateKey::from_key_file_text(&text).filter(|it| it.public() == self.public)?;
         keyring::remember(key.clone());
         Some(key)

@@ -181,6 +181,8 @@ pub(crate) struct JobsCancelArgs {
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
+    pub keys: DecryptFlags,
+    #[command(flatten)]
     pub place: CheckpointFlags,
 }
 

@@ -146,8 +146,10 @@ fn variables_that_protect_or_report_hold_for_every_command_with_the_flag() {
 /// Somebody may have set the variable for the other command.
 #[test]
 fn a_command_that_gets_the_flag_of_another_one_shares_its_variable_only_on_purpose() {
-    const SHARED: [&str; 5] = [
+    const SHARED: [&str; 7] = [
         "append-only",
+        "decrypt-with",
+        "passphrase-file",
         "encrypt-to",
         "backup-to",
         "keep-tag",

@@ -220,7 +220,7 @@ impl Command {
         }
     }
 
-    /// The keys that the flags name; `None` if the command opens no archive.
+    /// The keys that the flags name; `None` if the command has no such flags.
     pub fn encryption_key_settings(&self) -> Option<EncryptionKeySettings> {
         Some(match self {
             Self::Col(ColCommand::Backup(args)) => {
@@ -234,6 +234,7 @@ impl Command {
             Self::Col(ColCommand::Diff(args)) => args.keys.settings(None),
             Self::Backups(BackupsCommand::Drill(args)) => args.keys.settings(None),
             Self::Backups(BackupsCommand::Rekey(args)) => args.keys.settings(None),
+            Self::Jobs(JobsCommand::Cancel(args)) => args.keys.settings(None),
             _ => {
                 let later = self.resume_or_finish_flags()?;
                 later.keys.settings(later.job.place.index_key.as_ref())

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::archive::encryption::keyring;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::{Command, CommandLine, Environment};
@@ -12,7 +13,8 @@ use crate::cli::screen::{Screen, Streams};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::{self, JobOrRun};
 use crate::engine::Context;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
+use crate::job::JobKind;
 use crate::journal::{Checkpoint, StateDir};
 use crate::retry::Policy;
 use crate::sync::Mutex;
@@ -43,7 +45,7 @@ impl JobStateLocation {
         let opened = Checkpoint::open(place.as_ref(), &home, &scratch);
         let place = JobStateLocation(Some(opened?), Arc::default());
         place.set_checkpoint_key(line, None)?;
-        keys::load_secrets_for_checkpoint(line, environment);
+        keys::offer_secrets_to_checkpoint(line, environment);
         Ok(place)
     }
 
@@ -90,7 +92,12 @@ impl JobStateLocation {
         settings.log_file.take_if(|it| it.exists() && !it.is_file());
         let streams = Streams::of_process(settings.color);
         let screen = Arc::new(Screen::open(settings, streams)?);
-        let fetched = self.fetch_jobs_from_checkpoint(line, &screen);
+        let mut fetched = self.fetch_jobs_from_checkpoint(line, &screen);
+        if resume_lacks_key(&line.command, &fetched) {
+            // The job may take its key from the same pipe as its first attempt.
+            keyring::allow_recorded_pipes();
+            fetched = self.fetch_jobs_from_checkpoint(line, &screen);
+        }
         screen.end_attempts(fetched.as_ref().err());
         fetched.map_err(|error| {
             let copy = Error::new(error.kind(), error.message());
@@ -149,6 +156,17 @@ impl JobStateLocation {
             Some(error) => Err(error),
             None => Ok(unreadable),
         }
+    }
+}
+
+/// True if the `command` continues a job, and would fail because it has no key for a job that it has `fetched`.
+fn resume_lacks_key(command: &Command, fetched: &Result<Vec<Error>>) -> bool {
+    let lacks_key = |error: &Error| error.kind() == Kind::Unauthorised;
+    match fetched {
+        Ok(unreadable) => {
+            command.kind_to_resume() == Some(JobKind::Restore) && unreadable.iter().any(lacks_key)
+        }
+        Err(error) => command.resume_or_finish_flags().is_some() && lacks_key(error),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::cli::config::find_named_or_default_profile;
 use crate::cli::flags::backups::{RekeyArgs, destination};
 use crate::cli::flags::keys::EncryptionKeySettings;
 use crate::cli::flags::values::expand_some;
-use crate::cli::flags::{CommandLine, Environment, variable_name_for_flag};
+use crate::cli::flags::{Command, CommandLine, Environment, variable_name_for_flag};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::request::EncryptTo;
 use crate::count::counted;
@@ -51,26 +51,16 @@ pub(super) fn key_settings_with_profile(
     Ok(with_profile_defaults(typed, profile.keys))
 }
 
-/// Loads the secrets of the command `line` before it reads its checkpoint, which they may have to open. A pipe can be read
-/// only once, so it is left to the command, and so are all errors.
-pub(super) fn load_secrets_for_checkpoint(line: &CommandLine, environment: &Environment) {
-    let is_resume = line.command.resume_or_finish_flags().is_some();
-    let settings = if is_resume {
-        // The job says which profile it has.
-        line.command.encryption_key_settings()
-    } else if line.command.lacks_job_id() {
-        key_settings_with_profile(line, environment).ok()
-    } else {
-        None
-    };
-    let settings = settings.unwrap_or_default();
-    let files = settings
-        .decrypt_with
-        .iter()
-        .chain(&settings.passphrase_file);
-    for file in files.filter(|it| it.is_file()) {
-        let _ = keyring::add_keys_or_passphrase(file);
+/// Offers the secrets of the command `line` and of its profile to its checkpoint, if it reads that before it fills the
+/// keyring. All errors are left to the command.
+pub(super) fn offer_secrets_to_checkpoint(line: &CommandLine, environment: &Environment) {
+    if !matches!(line.command, Command::Jobs(_)) && !line.command.lacks_job_id() {
+        return;
     }
+    let settings = key_settings_with_profile(line, environment)
+        .unwrap_or_else(|_| line.command.encryption_key_settings().unwrap_or_default());
+    let files = settings.decrypt_with.into_iter();
+    keyring::offer_for_checkpoint(files.chain(settings.passphrase_file));
 }
 
 impl CommandContext {

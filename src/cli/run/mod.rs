@@ -381,8 +381,11 @@ impl CommandContext {
     }
 
     async fn execute_command(&self) -> Result<CommandOutcome> {
-        // `config init` tries the keys together with everything else.
-        if !matches!(self.line.command, Command::Config(_)) {
+        // `config init` tries the keys together with everything else, and `jobs cancel` opens no archive.
+        if !matches!(
+            self.line.command,
+            Command::Config(_) | Command::Jobs(JobsCommand::Cancel(_))
+        ) {
             self.load_keyring_if_needed()?;
         }
         self.fetch_jobs()?;

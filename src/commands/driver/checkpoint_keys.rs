@@ -62,8 +62,8 @@ fn open_wrapped_key(public: &str, wrapped: &str, file: &str) -> Result<PrivateKe
     };
     key.open().ok_or_else(|| {
         missing_key_error(file).with_hint(
-            "put the key or passphrase of the job's archive there, or continue the job with \
-             --decrypt-with FILE",
+            "put the key or passphrase of the job's archive there, or resume or cancel the job \
+             with --decrypt-with FILE",
         )
     })
 }
