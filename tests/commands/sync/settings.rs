@@ -255,20 +255,40 @@ fn another_distance_makes_each_sync_incomplete() {
     }
 }
 
+/// Leaves the standby's record as a sync of an earlier release does, which sends no setting.
+fn record_as_earlier_release(sites: &Sites) {
+    let mut folders = std::fs::read_dir(sites.standby.state_dir().join("standbys")).unwrap();
+    let path = folders.next().unwrap().unwrap().path().join("record.json");
+    let mut record: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    record["source_definition"] = sites.source.store().definition("Article").unwrap();
+    record.as_object_mut().unwrap().remove("lacking_settings");
+    std::fs::write(&path, record.to_string()).unwrap();
+}
+
 #[test]
 #[ignore = "thorough"]
 fn a_change_that_an_earlier_release_has_only_recorded_is_noticed() {
     for (hours, exit, expected) in [(100, Exit::Done, 100), (1, Exit::Incomplete, 10)] {
         let sites = synced();
         change(&sites.source, LIFETIME, hours * HOUR);
-        let mut folders = std::fs::read_dir(sites.standby.state_dir().join("standbys")).unwrap();
-        let path = folders.next().unwrap().unwrap().path().join("record.json");
-        let mut record: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
-        record["source_definition"] = sites.source.store().definition("Article").unwrap();
-        record.as_object_mut().unwrap().remove("lacking_settings");
-        std::fs::write(&path, record.to_string()).unwrap();
+        record_as_earlier_release(&sites);
 
         sites.sync("").exits(exit);
         assert_eq!(setting(&sites.standby, LIFETIME), expected * HOUR);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_first_sync_after_an_upgrade_keeps_the_keyword_settings_of_the_standby() {
+    let bm25 = "/invertedIndexConfig/bm25/b";
+    let sites = synced();
+    change(&sites.standby, bm25, 0.5);
+    change(&sites.source, STOP_WORDS, "none");
+    record_as_earlier_release(&sites);
+    for _ in 0..2 {
+        sites.sync("").succeeds();
+        assert_eq!(setting(&sites.standby, bm25), 0.5);
+        assert_eq!(setting(&sites.standby, STOP_WORDS), "none");
     }
 }

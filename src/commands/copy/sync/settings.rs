@@ -16,6 +16,9 @@ use crate::weaviate::{
     Capability, SettingDifference, definition_holds, definitions_match, with_properties,
 };
 
+/// A schema with the stop words and the BM25 settings that a server chooses by itself.
+const KEYWORD_DEFAULTS: &str = r#"{"class":"A","invertedIndexConfig":{"bm25":{"b":0.75,"k1":1.2},"stopwords":{"preset":"en"}}}"#;
+
 /// Settings that a sync can change in a standby, with one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SettingGroup {
@@ -134,6 +137,8 @@ pub(super) struct Schemas<'a> {
     /// The source's schema with the user's changes, as a new standby would get it.
     pub wanted: &'a Definition,
     pub standby: &'a Definition,
+    /// True if a sync of the standby has been completed before.
+    pub was_synced: bool,
 }
 
 /// What a sync does about the settings of one standby.
@@ -205,6 +210,7 @@ impl Schemas<'_> {
         };
         let was_lacking = match pending {
             Some(paths) => paths.iter().any(|it| group.contains(it)),
+            None if self.may_be_standbys_own(group)? => false,
             None => group.first_difference(self.source, self.wanted)?.is_none(),
         };
         let has_changed = group
@@ -225,6 +231,16 @@ impl Schemas<'_> {
             undo the change in the source, or make it in the standby too";
         let must_agree = is_due || !own.keeps_as_long_as(&wanted);
         Ok(must_agree.then(|| LackingSetting::manual(difference, advice)))
+    }
+
+    /// True if the user may have given the standby its stop words or BM25 settings. The record of an earlier release
+    /// does not show which end has changed, so only the server's defaults count as nobody's choice.
+    fn may_be_standbys_own(&self, group: SettingGroup) -> Result<bool> {
+        if !self.was_synced || group == SettingGroup::TimeToLive {
+            return Ok(false);
+        }
+        let defaults = Definition::parse(KEYWORD_DEFAULTS.to_owned())?;
+        Ok(group.first_difference(&defaults, self.standby)?.is_some())
     }
 
     /// Returns the settings of the source, and of the properties that both ends have, that have changed since the last
@@ -332,6 +348,7 @@ mod tests {
             source,
             wanted: source,
             standby,
+            was_synced: true,
         };
         SettingChanges::find(&schemas, Some(&BTreeSet::new())).unwrap()
     }
@@ -385,6 +402,7 @@ mod tests {
                 source: &source,
                 wanted: &without_unsupported_settings(&source, version).unwrap(),
                 standby: &standby,
+                was_synced: false,
             };
             let found = SettingChanges::find(&schemas, None).unwrap();
             assert_eq!(found.lacking.len(), expected, "{version}");

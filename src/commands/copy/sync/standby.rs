@@ -590,6 +590,7 @@ fn find_setting_changes(
         source: &reshape.schema_with_renames_applied(&now.source)?,
         wanted: &adapt_schema_to_version(&wanted.definition, version)?.definition,
         standby: &now.target,
+        was_synced: about.synced.is_some(),
     };
     SettingChanges::find(&schemas, about.lacking_settings.as_ref())
 }
