@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, MutexGuard};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 use tokio_util::task::task_tracker::{TaskTracker, TaskTrackerToken};
@@ -177,6 +177,8 @@ pub struct Faults {
     released: Arc<Notify>,
     /// Each slow append holds a token until it is finished.
     slow_appends: TaskTracker,
+    /// When a slow append should store its next reference; `None` while none runs.
+    append_due: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Faults {
@@ -258,6 +260,23 @@ impl Faults {
     /// The pace of an append whose connection is cut, and a value to hold while it runs. `None` if it is not slowed down.
     pub(in crate::sandbox) fn begin_slow_append(&self) -> Option<(Duration, TaskTrackerToken)> {
         Some((self.state().append_pace?, self.slow_appends.token()))
+    }
+
+    pub(in crate::sandbox) fn set_append_due(&self, due: Option<Instant>) {
+        *self.append_due.lock() = due;
+    }
+
+    /// Waits while a slow append is behind its pace. On a busy machine, two reads could otherwise show the same lists,
+    /// as if the append had ended.
+    pub(in crate::sandbox) async fn wait_for_overdue_append(&self) {
+        while self.is_append_overdue() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    fn is_append_overdue(&self) -> bool {
+        let due = *self.append_due.lock();
+        due.is_some_and(|due| due < Instant::now())
     }
 
     /// Makes every batch report this object as FAILED.

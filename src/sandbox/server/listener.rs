@@ -430,6 +430,7 @@ impl Shared {
 
     async fn effect(&self, request: &Request, exchange: &Exchange) -> Reply {
         if !is_write(&request.method, &request.path) {
+            self.service.faults.wait_for_overdue_append().await;
             return self.service.respond(request, exchange);
         }
         let _held = self.gate.read().await;

@@ -3,6 +3,8 @@
 //! The real server stores one reference after another, and does not notice that the client has gone. A later request
 //! can therefore overtake the append.
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use crate::sandbox::server::faults::Faults;
@@ -30,11 +32,15 @@ pub(super) async fn begin<F: Future<Output = Reply> + Send>(
     let others = Vec::from_iter(others.iter().map(alone));
 
     let reply = serve(alone(first)).await;
+    let faults = faults.clone();
+    faults.set_append_due(Some(Instant::now() + pace));
     tokio::spawn(async move {
         for step in others {
             tokio::time::sleep(pace).await;
             serve(step).await;
+            faults.set_append_due(Some(Instant::now() + pace));
         }
+        faults.set_append_due(None);
         drop(running);
     });
     Some(reply)
