@@ -212,6 +212,14 @@ fn answer(world: &World, path: &str, status: u16, body: &Value) {
 
 /// `Doc` and `Invoice` have been saved. Since then the server lists only `Doc`, and the key's role has only that.
 fn only_doc_is_listed() -> World {
+    only_doc_is_listed_after(|world| {
+        world.store().fill("Invoice", 2, 4, 1);
+        world.run(&format!("col backup {KEY}")).succeeds();
+    })
+}
+
+/// Like [`only_doc_is_listed`], after a `history` that begins with `Doc` and a profile.
+fn only_doc_is_listed_after(history: impl FnOnce(&World)) -> World {
     let world = World::new(Settings {
         api_key: Some("secret".to_owned()),
         ..Settings::default()
@@ -219,9 +227,8 @@ fn only_doc_is_listed() -> World {
     std::fs::write(world.at("key"), "secret").unwrap();
     world.store().fill("Doc", 9, 4, 1);
     let without_invoice = world.store().snapshot();
-    world.store().fill("Invoice", 2, 4, 1);
     write_profile(&world, "");
-    world.run(&format!("col backup {KEY}")).succeeds();
+    history(&world);
 
     world.store().restore(&without_invoice);
     let permission = json!({"action": "read_collections", "collections": {"collection": "Doc"}});
@@ -276,6 +283,25 @@ fn a_key_for_some_collections_still_sees_that_one_was_deleted() {
     );
     world.run(&format!("col backup {KEY}")).succeeds();
     world.run(&format!("status {KEY}")).succeeds();
+}
+
+#[test]
+fn collections_that_only_another_key_has_saved_by_name_raise_no_alarm() {
+    let world = only_doc_is_listed_after(|world| {
+        world.run(&format!("col backup {KEY}")).succeeds();
+        world.store().fill("Invoice", 2, 4, 1);
+        world.store().fill("Salary", 2, 4, 1);
+        world
+            .run(&format!("col backup Invoice Salary {KEY}"))
+            .succeeds();
+    });
+    let refusal = json!({"error": [{"message": "forbidden"}]});
+    answer(&world, "/v1/schema/Invoice", 403, &refusal);
+    answer(&world, "/v1/schema/Salary", 403, &refusal);
+
+    for command in ["status", "col backup", "status"] {
+        world.run(&format!("{command} {KEY}")).succeeds();
+    }
 }
 
 #[test]

@@ -54,8 +54,8 @@ impl EarlierBackups {
     }
 }
 
-/// The selected collections that have an archive, and that no backup has found deleted or replaced since. One that the
-/// runs have selected and never seen is left out, because another key has saved it.
+/// The selected collections that have an archive, and that no backup has found deleted or replaced since. One that
+/// patterns have selected and never seen is left out, because another key has saved it by its name.
 pub(in crate::commands) fn collections_last_seen(
     choice: &Choice<'_>,
     selector: &Selector,
@@ -65,8 +65,12 @@ pub(in crate::commands) fn collections_last_seen(
     let selected = seen.filter(|chosen| {
         let name = chosen.collection;
         let mut runs = choice.unfiltered_backup_runs_of_server();
-        let was_always_hidden =
-            chosen.meant_by.is_empty() && runs.any(|(_, run)| run.selector.selects(name));
+        let is_typed_apart = |rank: &usize| {
+            let typed = &choice.holdings.runs[*rank].selector;
+            !typed.has_pattern() && typed != selector
+        };
+        let was_always_hidden = chosen.meant_by.iter().all(is_typed_apart)
+            && runs.any(|(_, run)| run.selector.has_pattern() && run.selector.selects(name));
         selector.selects(name) && !was_always_hidden
     });
     Vec::from_iter(selected.flat_map(|it| CollectionName::parse(it.collection)))
