@@ -338,3 +338,22 @@ fn a_profile_saves_roles_wherever_it_can_unless_it_says_otherwise() {
     );
     assert!(!saves_roles(&world, "col backup"));
 }
+
+#[test]
+fn a_gateway_without_the_routes_of_roles_does_not_stop_the_night() {
+    let world = World::with_objects(3);
+    world.store().enable_roles();
+    write_profile(&world, "");
+    let page = Fault::Proxy {
+        status: 404,
+        body: "<html><title>404 Not Found</title></html>".to_owned(),
+    };
+    let rule = Rule::new("GET", "/v1/authz/roles", When::Always, page);
+    world.sandbox.faults().add(rule);
+
+    let mut command = world.command("col backup");
+    command.env("ELYSIACTL_TEST_SHORT_LIMIT", "0s");
+    let night = start(command).wait().succeeds();
+    night.assert_says("roles and users are not saved");
+    assert_eq!(world.archives("vault").len(), 1);
+}

@@ -44,7 +44,25 @@ pub(super) async fn read_rules_for_backup(
 /// True if the server has roles and the key may read them with their users, so that a backup can include them. Fails
 /// only if the server does not answer, or the command is interrupted.
 pub(crate) async fn can_read_access(session: &Session, server: &Server) -> Result<bool> {
-    match connect_and_read_rules(session, server).await {
+    let client = server.new_client(Role::Source)?;
+    let hurried = session.with_short_retries();
+    let mut read = check_version_and_read_rules(&hurried, &client).await;
+    if let Err(error) = &read
+        && error.kind() == Kind::Exhausted
+    {
+        // A gateway may close only the routes of roles and users, which must not cost the collections their backup.
+        if client.is_ready().await {
+            session.warn(&format!(
+                "roles and users are not saved: {}; to do without them, set `with_access = false` \
+                 in the profile",
+                error.message()
+            ));
+            return Ok(false);
+        }
+        read = check_version_and_read_rules(session, &client).await;
+    }
+
+    match read {
         Err(error) if is_resumable_exit_code(error.kind().exit_code()) => Err(error),
         read => Ok(read.is_ok()),
     }
