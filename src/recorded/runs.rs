@@ -157,7 +157,7 @@ impl RunState {
             .max_by_key(|job| !job.is_done)
     }
 
-    /// True if the run has done all its work, so that no later command continues it or counts as its restart.
+    /// True if the run has done all its work, so that no later command continues it.
     pub fn has_succeeded(&self) -> bool {
         self.exit_code == Some(0) || self.is_only_unmeasured
     }
@@ -178,8 +178,9 @@ impl RunState {
     /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
     pub fn age_of_restart_loop(&self) -> Option<Duration> {
         let age = time_since(self.started);
-        let is_restart =
-            self.is_old_failed_backup() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
+        // To a scheduler, the exit code 3 of an unmeasured backup is a failure, and each restart exits with it again.
+        let has_failed = self.is_only_unmeasured || self.is_old_failed_backup();
+        let is_restart = has_failed && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
         is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))
     }
 

@@ -3,7 +3,7 @@
 //! A run lasts at most `--resume-within`. Within it, a restart skips what is done and recent, and retention counts one
 //! archive of each collection. So a restart loop neither repeats work nor pushes earlier nights out.
 //! A backup that has ended with exit code 3 is continued for 30 minutes only. The runs of a longer loop count as one.
-//! Neither holds for a backup that is only unmeasured, because it has saved all that a restart would save.
+//! A backup that is only unmeasured is never continued, because it has no work left. Its restarts count as one, too.
 //!
 //! A command with other options never changes or removes a run that has work left: it starts a run of its own. A job
 //! moves to that run only if the driver continues it there.

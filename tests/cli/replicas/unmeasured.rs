@@ -88,11 +88,25 @@ fn each_unmeasured_backup_of_a_frequent_schedule_is_a_run_of_its_own() {
     for runs in 1..=5 {
         let backup = "col backup --all --keep-last 3 --verify --resume";
         world.run(backup).exits(Exit::Incomplete);
-        assert_eq!(world.archives("backups").len(), 2 * runs.min(3));
-        let hidden = world.hidden("backups");
-        assert!(!hidden.iter().any(|it| it.ends_with(".repeated")));
+        // Besides the newest three, the first one stays, because the others may be its retries.
+        assert_eq!(world.archives("backups").len(), 2 * runs.min(4));
         world.pass_minutes(10);
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_retries_of_an_unmeasured_backup_do_not_push_out_an_earlier_night() {
+    let world = with_notes().world;
+    let backup = "col backup --all --keep-last 2 --verify --resume";
+    world.run(backup).exits(Exit::Incomplete);
+    let first_night = world.archives("backups");
+    world.pass_hours(24);
+    for _ in 0..4 {
+        world.run(backup).exits(Exit::Incomplete);
+    }
+    let kept = world.archives("backups");
+    assert!(first_night.iter().all(|it| kept.contains(it)), "{kept:?}");
 }
 
 #[test]
