@@ -132,6 +132,43 @@ fn a_resumed_run_saves_an_unmeasured_collection_again_only_with_the_nodes() {
 
 #[test]
 #[ignore = "thorough"]
+fn with_fail_fast_the_backup_after_an_old_unmeasured_one_waits_for_the_others() {
+    let world = with_notes().world;
+    let backup =
+        "col backup Article Note --transport rest --batch-size 10 --workers 1 --fail-fast --resume";
+    let listing = ("GET", "/v1/objects?class=Article");
+    world.run_killed(backup, 6, listing, Moment::Before);
+    assert!(world.unfinished().is_some());
+    world.pass_hours(13);
+
+    let ended = world.run(backup).exits(Exit::Incomplete);
+    ended.assert_has_words("a new backup of `Article` follows after the other collections");
+    assert_eq!(world.archives("backups").len(), 3);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn an_unmeasured_repetition_deletes_the_archive_that_it_replaces() {
+    let world = Cluster::new(OLD).world;
+    let backup = "col backup Article --differential --verify";
+    world.run(backup).exits(Exit::Incomplete);
+    let base = world.archives("backups").remove(0);
+    let objects = std::fs::read_dir(world.at(&format!("backups/{base}/objects")));
+    let part = objects.unwrap().next().unwrap().unwrap().path();
+    let mut bytes = std::fs::read(&part).unwrap();
+    bytes[40] ^= 1;
+    std::fs::write(&part, bytes).unwrap();
+
+    // The differential on the damaged base fails its verification, and a full backup replaces it.
+    let ended = world.run(backup).exits(Exit::Incomplete);
+    ended.assert_has_words("of the first reading is deleted");
+    let mut kept = world.archives("backups");
+    kept.retain(|it| std::fs::exists(world.at(&format!("backups/{it}/manifest.json"))).unwrap());
+    assert_eq!(kept.len(), 2, "{kept:?}");
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_repeated_recovery_from_an_unmeasured_archive_still_exits_3() {
     let world = Cluster::new(OLD).world;
     world.run("col backup --all").exits(Exit::Incomplete);
