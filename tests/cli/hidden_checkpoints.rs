@@ -218,6 +218,19 @@ fn a_restore_is_cancelled_with_its_key_at_another_path() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn a_rekey_does_not_take_the_old_passphrase_from_a_pipe_for_the_new_one() {
+    let world = world();
+    std::fs::write(world.at("key"), "four words or so").unwrap();
+    let backup = "col backup Shop -o out --passphrase-file key";
+    world.run(backup).succeeds();
+    let rekey = "backups rekey --from out --decrypt-with /dev/stdin --passphrase-file /dev/stdin";
+    run_with_piped_key(&world, rekey)
+        .exits(Exit::Usage)
+        .assert_says("is empty");
+}
+
+#[test]
 fn a_job_that_needs_no_key_is_cancelled_although_a_variable_names_a_missing_one() {
     let world = world();
     let backup = "col backup Shop -o out --batch-size 2 --workers 1";

@@ -49,7 +49,8 @@ struct Keyring {
     offered: Vec<PathBuf>,
     /// True if a pipe may be read because a checkpoint names it.
     reads_recorded_pipes: bool,
-    /// The text of each pipe that was read, by its absolute path. A pipe gives it only once.
+    /// The text of each pipe that was read, by its absolute path, if a checkpoint may need it too. Any other command
+    /// reads a pipe or a terminal anew for each flag, because it may give another secret each time.
     piped: BTreeMap<PathBuf, SecretString>,
 }
 
@@ -237,8 +238,9 @@ fn read_secret_file(path: &Path) -> Result<String> {
     let is_read_once = !path.is_file();
     let text = read_small_text(path)
         .map_err(|cause| unusable_file_error(path, "cannot be read").with_cause(cause))?;
-    if is_read_once {
-        KEYRING.lock().piped.insert(absolute, text.as_str().into());
+    let mut keyring = KEYRING.lock();
+    if is_read_once && (keyring.reads_recorded_pipes || !keyring.offered.is_empty()) {
+        keyring.piped.insert(absolute, text.as_str().into());
     }
     Ok(text)
 }
