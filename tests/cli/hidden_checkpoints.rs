@@ -231,6 +231,20 @@ fn a_rekey_does_not_take_the_old_passphrase_from_a_pipe_for_the_new_one() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn a_list_of_jobs_reads_a_key_file_of_the_profile_but_no_pipe() {
+    let world = world();
+    let id = kill_restore_with_piped_key(&world);
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    for (key, is_read) in [("/dev/stdin", false), ("~/key", true)] {
+        let profile = format!("[profile.default]\ndecrypt_with = '{key}'\n");
+        std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+        let ended = run_with_piped_key(&world, &format!("jobs ls --json {CHECKPOINT}"));
+        assert_eq!(ended.stdout.contains(&id), is_read, "{ended:#?}");
+    }
+}
+
+#[test]
 fn a_job_that_needs_no_key_is_cancelled_although_a_variable_names_a_missing_one() {
     let world = world();
     let backup = "col backup Shop -o out --batch-size 2 --workers 1";

@@ -57,8 +57,16 @@ pub(super) fn offer_secrets_to_checkpoint(line: &CommandLine, environment: &Envi
     if !matches!(line.command, Command::Jobs(_)) && !line.command.lacks_job_id() {
         return;
     }
-    let settings = key_settings_with_profile(line, environment)
-        .unwrap_or_else(|_| line.command.encryption_key_settings().unwrap_or_default());
+    let name = line.globals.connection.profile.as_deref();
+    let profile = find_named_or_default_profile(name, environment);
+    let mut of_profile = profile.ok().flatten().unwrap_or_default().keys;
+    if matches!(line.command, Command::Jobs(_)) {
+        // Such a command may need no key, and a pipe may have no writer.
+        of_profile.decrypt_with.retain(|it| it.is_file());
+        of_profile.passphrase_file.take_if(|it| !it.is_file());
+    }
+    let typed = line.command.encryption_key_settings().unwrap_or_default();
+    let settings = with_profile_defaults(typed, of_profile);
     let files = settings.decrypt_with.into_iter();
     keyring::offer_for_checkpoint(files.chain(settings.passphrase_file));
 }
