@@ -32,6 +32,8 @@ pub(crate) enum Remedy {
     PutArchiveBack,
     /// Bring gRPC back, or resume the job without it.
     ResumeOverRest,
+    /// Pass the key of the archive for which a restore or a clear has encrypted its checkpoint.
+    PassArchiveKey,
 }
 
 /// An option that a hint advises, and that not every kind of restore accepts.

@@ -245,6 +245,18 @@ fn a_list_of_jobs_reads_a_key_file_of_the_profile_but_no_pipe() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn a_backup_resumes_without_names_beside_a_restore_whose_key_is_missing() {
+    let world = world();
+    kill_restore_with_piped_key(&world);
+    let backup = format!("col backup Shop -o plain --batch-size 2 --workers 1 {CHECKPOINT}");
+    world.run_killed(&backup, 2, PAGE, Moment::Before);
+    let resume = format!("col backup --resume {CHECKPOINT}");
+    world.run(&resume).succeeds();
+    assert_eq!(world.archives("plain").len(), 1);
+}
+
+#[test]
 fn a_job_that_needs_no_key_is_cancelled_although_a_variable_names_a_missing_one() {
     let world = world();
     let backup = "col backup Shop -o out --batch-size 2 --workers 1";

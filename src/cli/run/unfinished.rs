@@ -18,7 +18,7 @@ use crate::cli::run::checkpoint::JobStateLocation;
 use crate::cli::run::{CommandContext, CommandOutcome, connect, jobs};
 use crate::commands::read_first_command;
 use crate::count::{counted, counted_of};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::JobKind;
 use crate::journal::{State, StateDir};
 use crate::printed::{self, PrintedCommand, Verb};
@@ -43,10 +43,10 @@ pub(super) fn fill_in_unfinished_job(
         if matches!(line.command, Command::Jobs(_)) && !may_guess_job(&line) {
             return None;
         }
-        place
-            .fetch_jobs_before_screen_opens(&line)
-            .ok()
-            .filter(Vec::is_empty)?;
+        let unreadable = place.fetch_jobs_before_screen_opens(&line).ok()?;
+        if unreadable.iter().any(|it| may_hide_meant_job(&line, it)) {
+            return None;
+        }
         let jobs = StateDir::look(&place.path(&line, environment).ok()?);
         let (id, job) = if is_show {
             (named::job_to_show(&jobs).ok()??, None)
@@ -92,6 +92,13 @@ pub(super) fn fill_in_unfinished_job(
         )));
     }
     (words, completed)
+}
+
+/// True if the command `line` may mean a job that cannot be read because of this `error`. Only a restore or a clear
+/// encrypts its checkpoint for the key of an archive.
+fn may_hide_meant_job(line: &CommandLine, error: &Error) -> bool {
+    line.command.kind_to_resume() != Some(JobKind::Backup)
+        || error.remedy() != Some(&Remedy::PassArchiveKey)
 }
 
 /// True if this `jobs` command may choose a job by itself, because a person has typed it. A script that has lost its id

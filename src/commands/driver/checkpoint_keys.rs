@@ -14,7 +14,7 @@ use super::log_names::whole_job_log_name;
 use crate::archive::encryption::wrapped_key::WrappedKey;
 use crate::archive::encryption::{PrivateKey, Recipients, encrypt_for, keyring};
 use crate::commands::request::{BackupOptions, EncryptTo, RestoreOptions, Work};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Remedy, Result};
 use crate::journal::Checkpoint;
 use crate::journal::checkpoint::{Cipher, KeyName, Keys};
 use crate::live::lookup;
@@ -61,7 +61,8 @@ fn open_wrapped_key(public: &str, wrapped: &str, file: &str) -> Result<PrivateKe
         file: file.into(),
     };
     key.open().ok_or_else(|| {
-        missing_key_error(file).with_hint(
+        missing_key_error(file).with_remedy(
+            Remedy::PassArchiveKey,
             "put the key or passphrase of the job's archive there, or resume or cancel the job \
              with --decrypt-with FILE",
         )

@@ -349,12 +349,15 @@ impl CheckpointStore {
             "to start over, delete `{}`; blocked writes and activated tenants of its job are then not undone",
             storage.path(log).display()
         );
-        let hint = error.hint().map_or(start_over, str::to_owned);
+        let error = if error.hint().is_some() {
+            error
+        } else {
+            error.with_hint(start_over)
+        };
         let path = storage.path(key);
         error
             .within(format!("cannot use the checkpoint `{}`", path.display()))
             .with_kept("nothing was changed")
-            .with_hint(hint)
     }
 }
 
