@@ -270,6 +270,24 @@ fn an_object_that_is_refused_for_a_missing_target_is_not_read_back() {
 
 #[test]
 #[ignore = "thorough"]
+fn references_into_a_deleted_tenant_cost_no_more_writes_than_other_dead_ones() {
+    let writes = [false, true].map(|is_tenant_deleted| {
+        let scene = Scene::with(json!({"indexNullState": true}), 2);
+        for writer in WRITERS {
+            scene.source.store().put("Writer", "t1", id(writer), None);
+        }
+        if is_tenant_deleted {
+            scene.source.store().remove_tenant("Writer", "t1");
+        }
+        let restore = scene.restore("Book Writer --transport rest");
+        scene.run(&restore).succeeds();
+        scene.count(WRITE)
+    });
+    assert_eq!(writes[0], writes[1]);
+}
+
+#[test]
+#[ignore = "thorough"]
 fn an_object_that_is_stored_although_it_was_refused_is_indexed() {
     let scene = Scene::new();
     let restore = scene.restore("Book Writer --transport rest");

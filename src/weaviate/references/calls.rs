@@ -49,9 +49,10 @@ pub(crate) fn is_inactive_tenant_message(words: &str) -> bool {
     words.contains("tenant not active")
 }
 
-/// True if a refusal is about the missing target of a reference. The server finds that before it stores anything.
+/// True if a refusal is about the missing target of a reference, or about its deleted tenant. The server finds that
+/// before it stores anything.
 pub(crate) fn is_missing_target_message(words: &str) -> bool {
-    words.contains("no object with id")
+    words.contains("no object with id") || is_deleted_tenant_message(words)
 }
 
 /// True if a refusal is about a deleted tenant. It does not say in which collection.
