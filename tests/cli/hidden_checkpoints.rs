@@ -257,6 +257,18 @@ fn a_backup_resumes_without_names_beside_a_restore_whose_key_is_missing() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn a_resume_does_not_wait_for_the_pipe_of_a_finished_restore() {
+    let world = world();
+    let id = kill_restore_with_piped_key(&world);
+    run_with_piped_key(&world, &format!("jobs resume {id} {CHECKPOINT}")).succeeds();
+    let (reader, _silent_writer) = std::io::pipe().unwrap();
+    let mut resume = world.command(&format!("jobs resume 00000000 {CHECKPOINT}"));
+    resume.stdin(reader);
+    start(resume).wait().exits(Exit::Unauthorised);
+}
+
+#[test]
 fn a_job_that_needs_no_key_is_cancelled_although_a_variable_names_a_missing_one() {
     let world = world();
     let backup = "col backup Shop -o out --batch-size 2 --workers 1";

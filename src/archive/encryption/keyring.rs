@@ -87,12 +87,12 @@ pub(crate) fn allow_recorded_pipes() {
 }
 
 /// The files that may open a checkpoint which names the file `recorded`, in the order in which they are to be tried.
-pub(super) fn files_for_checkpoint(recorded: &Path) -> Vec<PathBuf> {
+pub(super) fn files_for_checkpoint(recorded: &Path, may_wait: bool) -> Vec<PathBuf> {
     let keyring = KEYRING.lock();
     let mut files = keyring.offered.clone();
     if recorded.is_file() {
         files.insert(0, recorded.to_owned());
-    } else if keyring.reads_recorded_pipes && is_pipe(recorded) {
+    } else if may_wait && keyring.reads_recorded_pipes && is_pipe(recorded) {
         files.push(recorded.to_owned());
     }
     files

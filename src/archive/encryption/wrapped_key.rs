@@ -65,13 +65,13 @@ impl WrappedKey {
     }
 
     /// The private half, if a secret of the keyring, of `self.file` or of an offered file opens it. Those files do not
-    /// join the keyring, so they open no archive.
-    pub fn open(&self) -> Option<PrivateKey> {
+    /// join the keyring, so they open no archive. Only with `may_wait` can `self.file` be a pipe.
+    pub fn open(&self, may_wait: bool) -> Option<PrivateKey> {
         if let Some(key) = keyring::find_by_public_key(&self.public) {
             return Some(key);
         }
         let with_files = || {
-            let paths = keyring::files_for_checkpoint(&self.file);
+            let paths = keyring::files_for_checkpoint(&self.file, may_wait);
             let mut files = paths.iter().filter_map(|it| SecretFile::read(it).ok());
             files.find_map(|it| keyring::decrypt_with(&self.wrapped, &[it], &[]))
         };

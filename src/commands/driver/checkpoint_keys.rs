@@ -30,9 +30,9 @@ impl Cipher for AgeCipher {
         encrypt_for(&[public.to_owned()], plain)
     }
 
-    fn decrypt(&self, name: &KeyName, stored: &[u8]) -> Result<Vec<u8>> {
+    fn decrypt(&self, name: &KeyName, stored: &[u8], may_wait: bool) -> Result<Vec<u8>> {
         let key = match name.public.split_once(' ') {
-            Some((public, wrapped)) => open_wrapped_key(public, wrapped, &name.file)?,
+            Some((public, wrapped)) => open_wrapped_key(public, wrapped, &name.file, may_wait)?,
             None => find_index_key(name)?,
         };
         let mut plain = Vec::new();
@@ -54,13 +54,13 @@ fn find_index_key(KeyName { public, file }: &KeyName) -> Result<PrivateKey> {
 }
 
 /// The private half of a key that [`name_of_wrapped_key`] has named.
-fn open_wrapped_key(public: &str, wrapped: &str, file: &str) -> Result<PrivateKey> {
+fn open_wrapped_key(public: &str, wrapped: &str, file: &str, may_wait: bool) -> Result<PrivateKey> {
     let key = WrappedKey {
         public: public.to_owned(),
         wrapped: STANDARD.decode(wrapped).unwrap_or_default(),
         file: file.into(),
     };
-    key.open().ok_or_else(|| {
+    key.open(may_wait).ok_or_else(|| {
         missing_key_error(file).with_remedy(
             Remedy::PassArchiveKey,
             "put the key or passphrase of the job's archive there, or resume or cancel the job \

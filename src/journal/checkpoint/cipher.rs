@@ -24,8 +24,8 @@ pub(crate) trait Cipher: Send + Sync {
     fn encrypt(&self, key: &KeyName, plain: &[u8]) -> Result<Vec<u8>>;
 
     /// Decrypts stored bytes with the named key. Fails with the kind `Unauthorised` if this process does not have that
-    /// key.
-    fn decrypt(&self, key: &KeyName, stored: &[u8]) -> Result<Vec<u8>>;
+    /// key. With `may_wait`, the key may come from the pipe that its name has.
+    fn decrypt(&self, key: &KeyName, stored: &[u8], may_wait: bool) -> Result<Vec<u8>>;
 }
 
 /// The cipher and the encryption key with which this process reads and writes a checkpoint.

@@ -110,9 +110,10 @@ impl CheckpointStore {
         let starts_jobs = self.keys.lock().as_ref().is_some_and(|it| it.starts_jobs);
         let is_ignored =
             folders.key.is_wrapped() && self.ignores_wrapped_keys.load(Ordering::Relaxed);
-        let is_dispensable =
-            (starts_jobs || is_ignored) && folders.are_finished && log.starts_with(JOBS);
-        match self.cipher()?.decrypt(&folders.key, &folders.stored) {
+        let is_finished = folders.are_finished && log.starts_with(JOBS);
+        let is_dispensable = (starts_jobs || is_ignored) && is_finished;
+        let cipher = self.cipher()?;
+        match cipher.decrypt(&folders.key, &folders.stored, !is_finished) {
             Err(error) if error.kind() == Kind::Unauthorised && is_dispensable => {
                 Ok(Folders::new())
             }
@@ -331,7 +332,7 @@ impl CheckpointStore {
                 return Ok(stored);
             }
             let (name, stored): (KeyName, Vec<u8>) = decode(&stored)?;
-            self.cipher()?.decrypt(&name, &stored)
+            self.cipher()?.decrypt(&name, &stored, false)
         };
         let bytes = bytes.transpose()?.flatten().map(plain).transpose();
         let why = match bytes.map_err(|error| self.unusable_file_error(log, key, error))? {
