@@ -357,3 +357,29 @@ fn a_gateway_without_the_routes_of_roles_does_not_stop_the_night() {
     night.assert_says("roles and users are not saved");
     assert_eq!(world.archives("vault").len(), 1);
 }
+
+#[test]
+fn a_night_never_succeeds_without_saved_roles_because_of_a_gateway() {
+    let night = |status: u16, when: When, limit: &str, exit: Exit| {
+        let world = World::with_objects(3);
+        world.store().enable_roles();
+        write_profile(&world, "");
+        world.run("col backup").succeeds();
+        let body = "<html><title>Please wait</title></html>".to_owned();
+        let rule = Rule::new(
+            "GET",
+            "/v1/authz/roles",
+            when,
+            Fault::Proxy { status, body },
+        );
+        world.sandbox.faults().add(rule);
+
+        let mut command = world.command(&format!("col backup --retry-for {limit}"));
+        command.env("ELYSIACTL_TEST_SHORT_LIMIT", "0s");
+        start(command).wait().exits(exit)
+    };
+
+    night(404, When::Nth(1..=2), "1m", Exit::Done).assert_says("the backup includes");
+    night(404, When::Always, "1s", Exit::Exhausted).assert_says("with_access = false");
+    night(501, When::Always, "1s", Exit::SourceRefused).assert_says("with_access = false");
+}

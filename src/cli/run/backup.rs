@@ -108,9 +108,13 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     request.selector = Some(selector(args));
     request.has_typed_names = !args.all && !run.from_profile.are_names_implied;
     request.left_out = unmatched;
-    let with_access = args.with_access
-        || run.from_profile.is_access_implied
-            && Box::pin(commands::can_read_access(&session, &ends.servers().main)).await?;
+    let mut with_access = args.with_access;
+    if !with_access && run.from_profile.is_access_implied {
+        let servers = ends.servers();
+        let cluster = archive.cluster_label.as_deref().unwrap_or(&address);
+        let asked = commands::can_read_access(&session, &servers.main, &destination, cluster);
+        with_access = Box::pin(asked).await?;
+    }
     request.access = with_access.then_some(AccessOptions { new_keys_to: None });
 
     let began = Instant::now();
