@@ -133,14 +133,17 @@ fn a_dry_run_counts_the_objects_that_a_merge_would_not_overwrite() {
 #[test]
 fn the_advised_flag_overwrites_kept_objects_also_in_a_command_with_resume() {
     for merge in MERGES {
-        let world = staging_and_live();
+        // Only the kept object differs, so nothing else makes the merge run again.
+        let world = live(&[with_vector(named(1, "old"))]);
+        create(&world, "Staging", schema(), &[named(1, "new")]);
+        world.run("col backup Staging -o b").succeeds();
         let ended = world.run(&format!("{merge} --resume"));
         let ended = ended.exits(Exit::Incomplete);
         ended.assert_has_words("pass --force-schema to erase them");
 
         let forced = format!("{merge} --resume --force-schema");
         world.run(&forced).succeeds();
-        assert_eq!(names(&world), "new old new+ new");
+        assert_eq!(names(&world), "new");
     }
 }
 
