@@ -13,6 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::kind::ExactKind;
 use super::notes::{DAMAGED, FIRST_FOREIGN_OBJECT, LOCAL_START_TIME, RUN, RUN_ID};
+use super::runs::RESTARTS_WITHIN;
 use super::settings::JobSettings;
 use crate::catalog::ALIAS_TAG;
 use crate::error::Result;
@@ -192,6 +193,21 @@ impl<'a> RecordedJob<'a> {
     /// When the job's state was written last.
     pub fn updated_at(self) -> Option<Timestamp> {
         self.0.updated.parse().ok()
+    }
+
+    /// True if this job has the collections and the target of the `failed` one, and began so soon after its end that it
+    /// counts as a restart.
+    pub fn is_restart_of(self, failed: &State) -> bool {
+        let own = &self.0.spec.identity;
+        let other = &failed.spec.identity;
+        let ended = RecordedJob::of(failed).updated_at();
+        let (Ok(started), Some(ended)) = (self.0.started_at(), ended) else {
+            return false;
+        };
+        self.0.job != failed.job
+            && own.collections == other.collections
+            && own.target == other.target
+            && started.duration_since(ended).unsigned_abs() <= RESTARTS_WITHIN
     }
 
     /// False for a job that has rested for so long that only its id continues it.

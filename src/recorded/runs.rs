@@ -17,7 +17,7 @@ const FILE: &str = "run.json";
 
 /// The time within which a command that follows a failed one counts as its restart. A later command is the next backup
 /// of a schedule.
-const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
+pub(super) const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// The content of `run.json`, the record of a run: a command that starts one job for each of several collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]

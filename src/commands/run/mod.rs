@@ -288,9 +288,10 @@ impl Caller {
             warn_if_shrunk_or_unencrypted(session, &archives.collect::<Vec<_>>(), new);
         }
 
-        let marked = run.as_ref().map_or(Ok(()), |run| {
-            retention::mark_repeated_archives(session, &run.state)
-        });
+        let marked = match &run {
+            Some(run) => retention::mark_repeated_archives(session, &run.state),
+            None => retention::mark_restarted_unmeasured_archive(session, outcomes),
+        };
         match (marked, &request.work) {
             (Err(error), _) => {
                 outcomes.add_job_result(&*session.reporter, "--keep-last", Err(error))

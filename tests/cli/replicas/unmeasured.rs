@@ -97,16 +97,18 @@ fn each_unmeasured_backup_of_a_frequent_schedule_is_a_run_of_its_own() {
 #[test]
 #[ignore = "thorough"]
 fn the_retries_of_an_unmeasured_backup_do_not_push_out_an_earlier_night() {
-    let world = with_notes().world;
-    let backup = "col backup --all --keep-last 2 --verify --resume";
-    world.run(backup).exits(Exit::Incomplete);
-    let first_night = world.archives("backups");
-    world.pass_hours(24);
-    for _ in 0..4 {
-        world.run(backup).exits(Exit::Incomplete);
+    for collections in ["--all", "Article"] {
+        let world = with_notes().world;
+        let backup = format!("col backup {collections} --keep-last 2 --verify --resume");
+        world.run(&backup).exits(Exit::Incomplete);
+        let first_night = world.archives("backups");
+        world.pass_hours(24);
+        for _ in 0..4 {
+            world.run(&backup).exits(Exit::Incomplete);
+        }
+        let kept = world.archives("backups");
+        assert!(first_night.iter().all(|it| kept.contains(it)), "{kept:?}");
     }
-    let kept = world.archives("backups");
-    assert!(first_night.iter().all(|it| kept.contains(it)), "{kept:?}");
 }
 
 #[test]

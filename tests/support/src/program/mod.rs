@@ -166,10 +166,13 @@ impl World {
                     continue;
                 };
                 let mut state: Value = serde_json::from_slice(&text).unwrap();
-                let started: jiff::Timestamp = state["started"].as_str().unwrap().parse().unwrap();
-                state["started"] = (started - jiff::SignedDuration::from_mins(minutes))
-                    .to_string()
-                    .into();
+                for member in ["started", "updated"] {
+                    if let Some(time) = state[member].as_str() {
+                        let time: jiff::Timestamp = time.parse().unwrap();
+                        let earlier = time - jiff::SignedDuration::from_mins(minutes);
+                        state[member] = earlier.to_string().into();
+                    }
+                }
                 std::fs::write(path, state.to_string()).unwrap();
             }
         }
