@@ -151,7 +151,7 @@ impl World {
         jobs.into_iter().map(|job| job.state.unwrap()).collect()
     }
 
-    /// Lets time pass for all jobs and runs, by moving their starts back.
+    /// Lets time pass for all jobs and runs, by moving their times back.
     pub fn pass_hours(&self, hours: i64) {
         self.pass_minutes(60 * hours);
     }
