@@ -195,18 +195,16 @@ impl<'a> RecordedJob<'a> {
         self.0.updated.parse().ok()
     }
 
-    /// True if this job has the collections and the target of the `failed` one, and began so soon after its end that it
+    /// True if this job has the identity and the server of the `failed` one, and began so soon after its end that it
     /// counts as a restart.
     pub fn is_restart_of(self, failed: &State) -> bool {
-        let own = &self.0.spec.identity;
-        let other = &failed.spec.identity;
         let ended = RecordedJob::of(failed).updated_at();
         let (Ok(started), Some(ended)) = (self.0.started_at(), ended) else {
             return false;
         };
         self.0.job != failed.job
-            && own.collections == other.collections
-            && own.target == other.target
+            && self.0.spec.identity == failed.spec.identity
+            && self.0.address == failed.address
             && started.duration_since(ended).unsigned_abs() <= RESTARTS_WITHIN
     }
 

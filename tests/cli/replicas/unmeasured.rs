@@ -113,6 +113,30 @@ fn the_retries_of_an_unmeasured_backup_do_not_push_out_an_earlier_night() {
 
 #[test]
 #[ignore = "thorough"]
+fn an_unmeasured_backup_is_no_retry_of_one_of_another_collection() {
+    let cluster = Cluster::new(OLD);
+    let mut definition = elysiactl::sandbox::sample_definition("Note");
+    definition["replicationConfig"] = serde_json::json!({"factor": 3});
+    cluster.store().create(&definition).unwrap();
+    cluster.store().fill("Note", 5, 4, 1);
+    let world = &cluster.world;
+    let back_up = |name: &str| {
+        let backup = format!("col backup {name} --keep-last 2 --verify --resume");
+        world.run(&backup).exits(Exit::Incomplete);
+    };
+    back_up("Article");
+    back_up("Note");
+    let first_night = world.archives("backups");
+    world.pass_hours(24);
+    for name in ["Article", "Note", "Note", "Note"] {
+        back_up(name);
+    }
+    let kept = world.archives("backups");
+    assert!(first_night.iter().all(|it| kept.contains(it)), "{kept:?}");
+}
+
+#[test]
+#[ignore = "thorough"]
 fn a_resumed_run_saves_an_unmeasured_collection_again_only_with_the_nodes() {
     for has_nodes in [false, true] {
         let cluster = with_notes();
