@@ -579,8 +579,8 @@ FINDINGS = {
 }
 
 
-def leave_unmeasured_archives(world):
-    """Two backups of a replicated collection, from a server that is too old to count by a majority."""
+def replicate_without_counts(world):
+    """`Article` has three replicas, on a server that is too old to count by a majority."""
 
     def triple(nodes):
         nodes[:] = [nodes[0] | {"name": f"node{number}"} for number in (1, 2, 3)]
@@ -594,6 +594,10 @@ def leave_unmeasured_archives(world):
     change_replies(world, "GET /v1/cluster/statistics", lambda it: triple(it["statistics"]))
     change_replies(world, "GET /v1/meta", lambda it: it.update(version="1.32.0"))
     change_replies(world, "GET /v1/schema/Article$", lambda it: it["replicationConfig"].update(factor=3))
+
+
+def leave_unmeasured_archives(world):
+    replicate_without_counts(world)
     back_up_to_vault(world, code=3)
     assert world.run(f"col backup Article -o vault {world.label()}")[1] == 3
 
@@ -652,6 +656,34 @@ REMAINS = {
     "shortened": leave_shortened_standby,
     "kept": leave_finished_copy,
     "encrypted": leave_encrypted_checkpoint,
+}
+
+
+def leave_unmeasured_run(world):
+    replicate_without_counts(world)
+    assert world.run(f"col backup --all -o vault {world.label()}")[1] == 3
+
+
+def leave_unmeasured_copy(world):
+    replicate_without_counts(world)
+    assert world.run("col copy Article Copy --replication-factor 1")[1] == 3
+
+
+def leave_restarted_backup(world):
+    """Three unmeasured backups. The third is a restart of the second."""
+    leave_unmeasured_archives(world)
+    time.sleep(1)
+    assert world.run(f"col backup Article -o vault {world.label()}")[1] == 3
+    remove(world.root / "state")
+
+
+REMAINS_BY_COMMIT = {
+    "7ffc802b": REMAINS,
+    "3aae6228": {
+        "unmeasured-run": leave_unmeasured_run,
+        "unmeasured-copy": leave_unmeasured_copy,
+        "restarted": leave_restarted_backup,
+    },
 }
 
 # A checkpoint stores the length of each text, so paths and their placeholder have this fixed length.
@@ -1010,7 +1042,7 @@ def record_findings(options, target):
 
 
 def record_remains(options, target):
-    for name, leave in REMAINS.items():
+    for name, leave in REMAINS_BY_COMMIT[options.commit].items():
         folder = target / "remains" / name
         if folder.exists():
             continue

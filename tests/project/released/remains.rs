@@ -1,16 +1,22 @@
 //! Archives, marks, a standby, a finished job and an encrypted checkpoint that commands of `7ffc802b` have left.
+//! `3aae6228` has left a run, a copy and a restarted backup that were only unmeasured.
 
 use std::path::Path;
 use std::time::Duration;
 
+use serde_json::Value;
 use support::program::{Exit, World};
 
 use crate::released::jobs::replacements;
 use crate::released::states::ROOT_LENGTH;
-use crate::released::{Collection, released, server, unpack};
+use crate::released::{Collection, entries, read, released, server, unpack};
 
 fn recorded(name: &str) -> World {
-    let folder = released("7ffc802b/remains").join(name);
+    recorded_by("7ffc802b", name)
+}
+
+fn recorded_by(release: &str, name: &str) -> World {
+    let folder = released(release).join("remains").join(name);
     let world = server(&folder.join("server.json"));
     let replacements = replacements(&world, &Collection::all_in(&folder.join("server.json")));
     unpack(&folder.join("files"), world.path(), &replacements);
@@ -29,6 +35,52 @@ fn a_released_unmeasured_archive_counts_for_retention_but_its_restore_is_incompl
         .exits(Exit::Incomplete)
         .assert_says("the archive may lack objects");
     assert_eq!(world.store().dump("Copy"), world.store().dump("Article"));
+}
+
+#[test]
+fn a_released_run_that_was_only_unmeasured_is_not_continued() {
+    let world = recorded_by("3aae6228", "unmeasured-run");
+    let backup = "col backup --all -o vault --cluster-label example --resume";
+    // A command knows its run by hashes of an address and a path. Another state directory supplies those of this world.
+    world.run(&format!("{backup} --state-dir other")).succeeds();
+    let only_run = |state: &Path| {
+        let folders = entries(&state.join("runs")).into_iter();
+        let mut files = folders.map(|it| it.join("run.json"));
+        let file = files.find(|it| it.exists()).unwrap();
+        let run: Value = serde_json::from_str(&read(&file)).unwrap();
+        (file, run)
+    };
+    let (_, other) = only_run(&world.path().join("other"));
+    let (file, mut run) = only_run(&world.state_dir());
+    for hash in ["key", "options"] {
+        run[hash] = other[hash].clone();
+    }
+    std::fs::write(file, run.to_string()).unwrap();
+
+    let before = world.archives("vault").len();
+    world.run(backup).succeeds();
+    assert_eq!(world.archives("vault").len(), before + 2);
+}
+
+#[test]
+fn the_nodes_prove_a_released_copy_that_was_only_unmeasured() {
+    let world = recorded_by("3aae6228", "unmeasured-copy");
+    let copy = "col copy Article Copy --replication-factor 1 --resume";
+    world.run(copy).exits(Exit::Incomplete);
+    world
+        .run(&format!("{copy} --node-url {}", world.sandbox.url()))
+        .succeeds()
+        .assert_says("already copied `Article`");
+}
+
+/// The third of three backups was a restart of the second.
+#[test]
+fn a_released_unmeasured_backup_and_its_restart_count_once_for_retention() {
+    let world = recorded_by("3aae6228", "restarted");
+    world
+        .run("backups prune --from vault --keep-last 2 --force")
+        .succeeds();
+    assert_eq!(world.archives("vault").len(), 3);
 }
 
 /// Six of the sixteen objects had expired, and the server no longer has the collection that referred to them.
