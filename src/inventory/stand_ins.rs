@@ -20,6 +20,7 @@ use crate::inventory::archived::{describe_backup_filters, timestamp_in_archive_n
 use crate::inventory::listing::Listing;
 use crate::inventory::stock::DestinationContents;
 use crate::model::is_meant;
+use crate::printed::{self, PrintedCommand, Verb};
 use crate::retry::pause_before_second_reading;
 use crate::session::Session;
 use crate::storage::small_file::{read_bytes, read_json_if_valid};
@@ -133,9 +134,11 @@ pub(crate) fn as_loss_of_last_archive(
         // That hint names the stopped job which waits for the archive.
         return loss.with_hint_of(&error);
     }
-    loss.with_hint(
-        "put an intact copy in its place and verify it by its path, or make a new backup",
-    )
+    let path = printed::absolute(&stock.storage.path(file));
+    loss.with_hint(format!(
+        "put an undamaged copy in its place and run `{}`, or make a new backup",
+        PrintedCommand::of(Verb::Verify, path)
+    ))
 }
 
 impl DestinationContents {

@@ -97,10 +97,12 @@ pub(crate) fn mention_job_without_archive(jobs: &StateDir, error: Error) -> Erro
     }
 }
 
-/// If a drill has not found an archive, adds to its `error` how to end a stopped drill of another collection, which the
-/// same command can no longer continue.
+/// If a drill has found no usable archive, adds to its `error` how to end a stopped drill, which the same command can no
+/// longer continue.
 pub(crate) fn mention_stopped_drill(jobs: &StateDir, error: Error) -> Error {
-    if !is_unexplained_absence(&error) {
+    let is_damage =
+        error.kind() == Kind::Difference && error.remedy() != Some(&Remedy::PutArchiveBack);
+    if !is_damage && !is_unexplained_absence(&error) {
         return error;
     }
     match unfinished::stopped_drill(jobs) {

@@ -5,8 +5,8 @@ use std::fs::{read_dir, remove_dir_all, remove_file};
 use support::program::{Exit, Moment, World};
 
 use super::shop::{
-    archives, counts, damage, flip, follow, lines, new_machine, newest, plain, problems, saved,
-    tenanted,
+    archives, counts, damage, flip, follow, follow_hint, lines, new_machine, newest, plain,
+    problems, saved, tenanted,
 };
 
 /// The ways to lose the newest archive of `A`.
@@ -239,6 +239,40 @@ fn a_drill_fails_if_the_only_archive_of_a_collection_is_missing() {
     new.run(restore).exits(Exit::Difference);
     new.run(&format!("{restore} --exclude A")).succeeds();
     assert_eq!(counts(&new), "B=10");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_drill_that_has_lost_its_only_archive_says_how_to_end_the_stopped_job() {
+    for lose in LOSSES {
+        let world = saved(plain(&["A"]), "format = 'jsonl'");
+        let new = new_machine(&world);
+        let drill = "backups drill A --from out";
+        new.run_killed(drill, 1, ("POST", "/v1/batch/objects"), Moment::After);
+        let cancel = format!("jobs cancel {}", new.unfinished().unwrap());
+        lose(&world);
+
+        let ended = new.run(&format!("{drill} --resume"));
+        let ended = ended.exits(Exit::Difference);
+        assert_eq!(ended.stderr.matches(&cancel).count(), 1, "{ended:#?}");
+        new.run(&format!("{cancel} --force")).succeeds();
+        assert_eq!((counts(&new), new.unfinished()), (String::new(), None));
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_hint_for_a_damaged_only_archive_lifts_the_mark_from_a_good_copy() {
+    let world = saved(plain(&["A"]), "format = 'jsonl'");
+    mark_damaged(&world, "A");
+    let latest = "col verify latest:A --from out";
+    let ended = world.run(latest).exits(Exit::Difference);
+
+    // The same bit flips back.
+    damage(&world, "A");
+    world.run(latest).exits(Exit::Difference);
+    follow_hint(&world, &ended).succeeds();
+    world.run(latest).succeeds();
 }
 
 #[test]
