@@ -9,11 +9,12 @@
 //! | [`RecordedJob::is_at_host_and_port`] | no | yes | no |
 //! | [`RecordedJob::concerns`] | yes | no | yes |
 
+use std::time::Duration;
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::kind::ExactKind;
 use super::notes::{DAMAGED, FIRST_FOREIGN_OBJECT, LOCAL_START_TIME, RUN, RUN_ID};
-use super::runs::RESTARTS_WITHIN;
 use super::settings::JobSettings;
 use crate::catalog::ALIAS_TAG;
 use crate::error::Result;
@@ -24,6 +25,10 @@ use crate::model::address::Address;
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
 const MAX_RECENT_JOB_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// The time within which a command that follows a failed one counts as its restart. A later command is the next backup
+/// of a schedule.
+pub(super) const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// A job as its `state.json` records it.
 #[derive(Clone, Copy)]

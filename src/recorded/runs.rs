@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::job::RecordedJob;
+use super::job::{RESTARTS_WITHIN, RecordedJob};
 use super::list::JobList;
 use super::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
@@ -14,10 +14,6 @@ use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
 use crate::model::address::Address;
 
 const FILE: &str = "run.json";
-
-/// The time within which a command that follows a failed one counts as its restart. A later command is the next backup
-/// of a schedule.
-pub(super) const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// The content of `run.json`, the record of a run: a command that starts one job for each of several collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
