@@ -129,7 +129,12 @@ fn a_job_continues_from_its_checkpoint() {
 #[ignore = "thorough"]
 fn a_restore_of_many_collections_continues_from_its_packs() {
     let recorded = Recorded::of_release("5044785b", "packs");
-    let ended = recorded.run(&format!("{} --resume --json", recorded.words));
+    // The packs keep the time of their recording, and only its id continues a restore that is over a week old.
+    let by_id = "jobs resume 4de433b7";
+    let refused = recorded.run(&format!("{} --resume", recorded.words));
+    assert!(refused.stderr.contains(by_id), "{refused:#?}");
+
+    let ended = recorded.run(&format!("{by_id} --checkpoint shared --json"));
     assert_eq!(
         ended.succeeds().json().pop().unwrap()["jobs"][0]["resumed"],
         true
