@@ -260,9 +260,14 @@ fn what_is_intact_of_a_damaged_archive_is_saved_and_restored_as_incomplete() {
             .try_into()
             .unwrap();
         let words = format!("col restore saved{number}/{saved} --name Copy{number}");
-        let ended = world.run(&words);
+        let ended = world.run(&format!("{words} --json"));
         assert!(matches!(ended.code, Some(3 | 13)), "{ended:#?}");
-        assert_eq!(world.store().count(&format!("Copy{number}")), 120 - lost);
+        // The server refuses an unchecked object if the bit has spoilt a value such as its date.
+        let summary = ended.json().pop().unwrap();
+        let rejected = summary["objects_rejected"].as_u64().unwrap() as usize;
+        assert!(rejected <= unchecked, "{ended:#?}");
+        let stored = world.store().count(&format!("Copy{number}"));
+        assert_eq!(stored, 120 - lost - rejected, "{ended:#?}");
     }
     // A copy of an intact archive, which may lie in the same folder.
     let made = world.run("col backup Article -o again").succeeds().path();
