@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use support::program::{Ended, World, start};
+use support::program::{Ended, Exit, World, start};
 
 use crate::released::jobs::replacements;
 use crate::released::{Collection, entries, id, read, released, server, unpack};
@@ -131,7 +131,8 @@ fn a_restore_of_many_collections_continues_from_its_packs() {
     let recorded = Recorded::of_release("5044785b", "packs");
     // The packs keep the time of their recording, and only its id continues a restore that is over a week old.
     let by_id = "jobs resume 4de433b7";
-    let refused = recorded.run(&format!("{} --resume", recorded.words));
+    let again = format!("{} --resume", recorded.words);
+    let refused = recorded.run(&again).exits(Exit::Mismatch);
     assert!(refused.stderr.contains(by_id), "{refused:#?}");
 
     let ended = recorded.run(&format!("{by_id} --checkpoint shared --json"));
