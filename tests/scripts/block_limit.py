@@ -3,7 +3,6 @@
 
 A run passes if the block before the switch ends within ten seconds of its limit, no acknowledged write is lost, and no
 shard stays read-only. The job may give up. In runs with an even seed, the tenants that wake also get writes.
-Needs Weaviate 1.32 or newer. Creates and deletes only names that begin with `ElysiactlLiveMove`.
 """
 
 import concurrent.futures
@@ -12,7 +11,8 @@ import tempfile
 import threading
 import time
 
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 from sleeping_tenants import ALIAS, NEW, OLD, Client, content, copy, load, remove, set_state
 
 TENANTS, VISITORS, VISIT_SECONDS, LIMIT_SECONDS = 100, 10, 2, 20
@@ -77,13 +77,14 @@ def move(args, seed):
 
 
 def main():
-    parser = arguments(__doc__)
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.32 or later")
     parser.add_argument("--runs", type=int, default=10)
     parser.add_argument("--seed", type=int, default=0)
-    parser.add_argument("--replicas", type=int, default=1)
+    parser.add_argument("--replicas", type=int, choices=(1, 2, 3), default=1, help="of each tenant, and the number of nodes")
     parser.add_argument("--verbose", action="store_true", help="print the messages of every job")
     args = parser.parse_args()
-    failed = [seed for seed in range(args.seed, args.seed + args.runs) if not move(args, seed)]
+    with own_server(args, nodes=args.replicas):
+        failed = [seed for seed in range(args.seed, args.seed + args.runs) if not move(args, seed)]
     assert not failed, f"the runs with these seeds have failed: {failed}"
 
 

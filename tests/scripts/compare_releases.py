@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Runs two programs through the same cases, and prints how they differ. `-` marks the old program, and `+` the new one.
 
-The server must be empty and need no API key. A sandbox of the old program is the second server. The script needs Linux.
+PROGRAM is the new one. A sandbox of the old program is the second server. The script needs Linux.
 It exits with 1 if a case differs or cannot be played.
 """
 
-import argparse
 import contextlib
 import fnmatch
 import os
@@ -15,10 +14,12 @@ import sys
 import tempfile
 from pathlib import Path
 
+from command_line import common_parser
 from release_suite import commands, states
 from release_suite.data import Database
 from release_suite.report import Report
 from release_suite.world import World
+from server import own_server
 
 
 def plays(world, options, patterns):
@@ -29,19 +30,15 @@ def plays(world, options, patterns):
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("old", type=os.path.abspath, help="the program of the last release")
-    parser.add_argument("new", type=os.path.abspath, help="such as target/debug/elysiactl")
-    parser.add_argument("--url", help="such as http://127.0.0.1:8080 [default: a sandbox of the old program]")
-    parser.add_argument("--grpc-url", help="such as http://127.0.0.1:50051")
+    parser = common_parser(__doc__, server="a binary of Weaviate, or the word `sandbox` for that of the old program")
+    parser.add_argument("--older", dest="old", type=os.path.abspath, required=True, help="the program of the last release")
     parser.add_argument("--only", nargs="+", default=["*"], metavar="NAME", help="such as states, or 'commands/merge-*/resume'")
     parser.add_argument("--list", action="store_true", help="only print the names of the cases")
     parser.add_argument("--upgrade", action="store_true", help="let the old program make the archives and killed jobs for both")
     parser.add_argument("--tries", type=int, default=4, choices=range(1, 10), help="for a case that differs [default: 4]")
     parser.add_argument("--transcripts", type=Path, metavar="FOLDER", help="write all that is compared into this folder")
     options = parser.parse_args()
-    if bool(options.url) != bool(options.grpc_url):
-        parser.error("pass both --url and --grpc-url")
+    options.new = str(options.program)
     for pattern in options.only:
         if not any(plays(None, options, [pattern])):
             parser.error(f"no case matches `{pattern}`; see --list")
@@ -68,7 +65,11 @@ def main():
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     report = Report(options)
     with tempfile.TemporaryDirectory(prefix="releases-") as root, contextlib.ExitStack() as stack:
-        addresses = (options.url, options.grpc_url) if options.url else stack.enter_context(sandbox(options.old, root))
+        if options.server == "sandbox":
+            addresses = stack.enter_context(sandbox(options.old, root))
+        else:
+            stack.enter_context(own_server(options))
+            addresses = options.url, options.grpc_url
         server = Database(*addresses)
         stack.callback(server.delete_own)
         spare = Database(*stack.enter_context(sandbox(options.old, root)), suffix=" (spare)")

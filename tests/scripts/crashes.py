@@ -6,7 +6,6 @@ A crash comes right after the server has answered a batch. It also cuts the unfl
 that does the most harm. A power cut brings back a copy of the server's files from two requests earlier.
 """
 
-import argparse
 import contextlib
 import http.client
 import http.server
@@ -23,6 +22,7 @@ import threading
 import uuid
 from pathlib import Path
 
+from command_line import common_parser
 from search_suite.commit_log import newest_logs, tear
 from search_suite.judge import findings
 from search_suite.kinds import ON, Kind, index
@@ -235,19 +235,16 @@ CASES = {
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.32 or later")
     parser.add_argument("names", nargs="*", metavar="CASE", help=f"default: all of {' '.join(CASES)}")
-    parser.add_argument("--server", type=Path, required=True, help="a binary of Weaviate, 1.32 or later")
-    parser.add_argument("--program", type=lambda it: Path(it).resolve(), required=True, help="such as target/release/elysiactl")
     parser.add_argument("--kills", type=int, default=20, help="for each kind of graph (default: 20)")
     parser.add_argument("--async-indexing", action="store_true", help="start the server with ASYNC_INDEXING")
-    parser.add_argument("--port", type=int, help="the first of 50 ports for the server (default: any free ones)")
-    options, failed = parser.parse_args(), 0
+    options, failed = parser.parse_intermixed_args(), 0
     if unknown := set(options.names) - set(CASES):
         parser.error(f"there is no case {unknown.pop()}")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # stops the server, too
     folder = Path(tempfile.mkdtemp(prefix="elysiactl-crashes-"))
-    with Servers(options.server.resolve(), folder / "server", 1, options.async_indexing, options.port) as servers:
+    with Servers(options.server, folder / "server", 1, options.async_indexing, options.port) as servers:
         for name in options.names or CASES:
             (case, argument), verdict = CASES[name], "ok"
             try:

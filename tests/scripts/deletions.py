@@ -1,11 +1,6 @@
 #!/usr/bin/env python3
-"""After exit 0, searches find what a job has left in an inactive tenant, and no object that had expired.
+"""After exit 0, searches find what a job has left in an inactive tenant, and no object that had expired."""
 
-Needs an empty server without authentication that was started with OBJECTS_TTL_MINIMUM_DEFAULT_TTL=1s and with an
-OBJECTS_TTL_DELETE_SCHEDULE that does not come during the run, such as `0 0 29 2 *`.
-"""
-
-import os
 import random
 import signal
 import subprocess
@@ -14,7 +9,8 @@ import tempfile
 import time
 import uuid
 
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 
 NAME = "Deletions"
 STANDBY = "DeletionsStandby"
@@ -22,6 +18,8 @@ COPY = "DeletionsCopy"
 KEPT = 40
 DELETED = 1500
 LIFETIME_SECONDS = 8
+# The server accepts such a short life, and its deletion of expired objects does not come during the run.
+SETTINGS = {"OBJECTS_TTL_MINIMUM_DEFAULT_TTL": "1s", "OBJECTS_TTL_DELETE_SCHEDULE": "0 0 29 2 *"}
 
 
 class Scene:
@@ -34,7 +32,7 @@ class Scene:
 
     def command(self, *words):
         places = ["--url", self.options.url, "--grpc-url", self.options.grpc_url, "--state-dir", f"{self.folder}/state"]
-        return [os.path.abspath(self.options.program), *words, *places]
+        return [self.options.program, *words, *places]
 
     def run(self, *words):
         """Runs the program, requires exit code 0, and returns the last line of its output."""
@@ -186,9 +184,14 @@ def expiry(scene):
 
 def main():
     parts = {part.__name__: part for part in (replace, clear, sync, catch_up, cut_over, expiry)}
-    parser = arguments(__doc__)
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.35 or later")
     parser.add_argument("--parts", nargs="+", choices=parts, default=list(parts))
     options = parser.parse_args()
+    with own_server(options, settings=lambda _: SETTINGS):
+        return run_parts(options, parts)
+
+
+def run_parts(options, parts):
     has_failed = False
     for name in options.parts:
         with tempfile.TemporaryDirectory() as folder:

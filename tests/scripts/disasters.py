@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Four disasters of docs/recover.md, with the commands of that page, on servers with RBAC and on MinIO.
 
-Starts the given `weaviate` and `minio` on loopback. Seven collections with references, tenants, an alias, two roles and two
+Starts the server and `minio` on loopback. Seven collections with references, tenants, an alias, two roles and two
 users must end equal after at most two commands.
 """
 
-import argparse
 import contextlib
 import datetime
 import json
@@ -20,6 +19,7 @@ import uuid
 from pathlib import Path
 
 from cluster import Cluster, call, must, wait_until
+from command_line import common_parser
 from server import Server
 
 PAGE = Path(__file__).parents[2] / "docs/recover.md"
@@ -60,7 +60,7 @@ class Site:
 
     def __init__(self, options, folder, stack):
         self.options, self.folder, self.stack = options, Path(folder), stack
-        self.store, self.cluster = f"127.0.0.1:{options.first_port + 50}", None
+        self.store, self.cluster = f"127.0.0.1:{options.port + 50}", None
 
     def start_bucket(self):
         settings = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": KEY, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
@@ -80,7 +80,7 @@ class Site:
         if self.cluster:
             self.cluster.__exit__()
         self.home = Path(tempfile.mkdtemp(dir=self.folder))
-        cluster = Cluster(self.options.weaviate, self.home, self.options.first_port, background_repair=True)
+        cluster = Cluster(self.options.server, self.home, self.options.port, background_repair=True)
         cluster.nodes, cluster.settings, cluster.key = range(1, self.options.nodes + 1), RBAC, KEY
         self.cluster = self.stack.enter_context(cluster)
 
@@ -218,13 +218,10 @@ def undeleted(site):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="such as target/release/elysiactl")
-    parser.add_argument("weaviate", help="the server's binary")
+    parser = common_parser(__doc__, ports=51)
     parser.add_argument("--minio", default="minio")
     parser.add_argument("--mc", default="mc")
     parser.add_argument("--nodes", type=int, choices=(1, 3), default=1)
-    parser.add_argument("--first-port", type=int, default=18000, help="the first of 51 free ports")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
         site = Site(options, folder, stack)

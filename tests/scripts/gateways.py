@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Backs up and restores on a real server behind nginx with limits, behind Traefik while it has no route, and in read-only mode."""
 
-import argparse
 import contextlib
 import json
 import os
@@ -14,6 +13,7 @@ import uuid
 from pathlib import Path
 
 from cluster import Cluster, call, must, started, wait_until
+from command_line import common_parser
 
 TENANTS, OBJECTS = [f"t{number}" for number in range(100)], 3_000
 
@@ -133,16 +133,13 @@ CASES = {"rate": rate, "connections": connections, "not-found": not_found, "read
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=os.path.abspath, help="such as target/release/elysiactl")
-    parser.add_argument("--weaviate", required=True, help="the binary of the server")
+    parser = common_parser(__doc__, ports=20)
     parser.add_argument("--traefik", default="traefik", help="the binary of Traefik")
-    parser.add_argument("--port", type=int, default=23000, help="the first of 20 free ports")
     parser.add_argument("--patience", type=float, default=300, help="the seconds that a job may take")
     parser.add_argument("--only", nargs="+", choices=CASES, default=list(CASES))
     args, failures = parser.parse_args(), 0
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(args.weaviate, Path(folder), args.port, background_repair=False)
+        cluster = Cluster(args.server, Path(folder), args.port, background_repair=False)
         cluster.nodes, cluster.settings = (1,), {"DISABLE_GRAPHQL": "true"}
         with cluster:
             site = Site(args, cluster)

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Histories with accidents, offloaded tenants and copied folders: what `status`, a backup and `col restore --all` say.
 
-Starts the given `weaviate` with offload-s3, the given `minio`, and a stand-in for a vectorizer, all on loopback.
+Starts the server with offload-s3, `minio`, and a stand-in for a vectorizer, all on loopback.
 Needs faketime, which dates the earlier backups.
 """
 
-import argparse
 import contextlib
 import http.server
 import json
@@ -23,6 +22,7 @@ import uuid
 from pathlib import Path
 
 from cluster import Cluster, started, wait_until
+from command_line import common_parser
 from server import Server
 
 RUNBOOK = "col restore --all --verify --resume"
@@ -318,13 +318,14 @@ def a_copied_folder_lacks_something(site):
 def start_servers(options, stack):
     """Returns the cluster and the address of the vectorizer."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-    store, secret = f"127.0.0.1:{options.first_port}", secrets.token_hex(16)
+    store, secret = f"127.0.0.1:{options.port}", secrets.token_hex(16)
     settings = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": secret, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off", "HOME": str(folder)}
+    settings["PATH"] = os.environ["PATH"]
     stack.enter_context(started([options.minio, "server", folder / "store", "--address", store], folder / "minio.log", settings))
     wait_until("MinIO", lambda: Server(f"http://{store}").send("GET", "/minio/health/cluster")[0] == 200)
     vectorizer = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Vectorizer)
     threading.Thread(target=vectorizer.serve_forever, daemon=True).start()
-    cluster = Cluster(options.weaviate, folder, options.first_port, background_repair=False)
+    cluster = Cluster(options.server, folder, options.port, background_repair=False)
     cluster.nodes = [1]
     cluster.settings = {
         "ENABLE_MODULES": "offload-s3,text2vec-ollama",
@@ -339,10 +340,8 @@ def start_servers(options, stack):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    for name in "program", "weaviate", "minio":
-        parser.add_argument(name, type=lambda it: Path(it).resolve())
-    parser.add_argument("--first-port", type=int, default=18700, help="the first of 20")
+    parser = common_parser(__doc__, ports=20)
+    parser.add_argument("--minio", default="minio")
     parser.add_argument("--only", default="", help="a regular expression for the names of the cases")
     parser.add_argument("--verbose", action="store_true", help="also print the commands of cases that pass")
     options, failures = parser.parse_args(), 0

@@ -4,7 +4,6 @@
 It starts its own server from the given binary, without ASYNC_INDEXING, and needs the package `numpy`.
 """
 
-import argparse
 import contextlib
 import http.client
 import json
@@ -20,6 +19,7 @@ import uuid
 from pathlib import Path
 
 import numpy as np
+from command_line import common_parser
 from search_suite.servers import MEMORY_LIMIT_MIB, Servers
 
 TRAINING = "train the compression"
@@ -264,23 +264,20 @@ CASES = {
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.36 or later")
     parser.add_argument("names", nargs="*", metavar="CASE", help=f"default: all of {' '.join(CASES)}")
-    parser.add_argument("--server", type=Path, required=True, help="a binary of Weaviate, 1.36 or later")
-    parser.add_argument("--program", type=Path, required=True, help="such as target/release/elysiactl")
-    parser.add_argument("--port", type=int, help="the first of 50 ports for the server (default: any free ones)")
-    options, failed = parser.parse_args(), 0
+    options, failed = parser.parse_intermixed_args(), 0
     if unknown := set(options.names) - set(CASES):
         parser.error(f"there is no case {unknown.pop()}")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # stops the server, too
     folder = Path(tempfile.mkdtemp(prefix="elysiactl-indexes-"))
-    with Servers(options.server.resolve(), folder / "server", 1, False, options.port) as servers:
+    with Servers(options.server, folder / "server", 1, False, options.port) as servers:
         for name in options.names or CASES:
             (case, *arguments), began, verdict = CASES[name], time.monotonic(), "ok"
             if case is not memory:
                 servers.limit_memory(MEMORY_LIMIT_MIB)
             try:
-                facts = case(Scene(servers, options.program.resolve(), folder / name), *arguments)
+                facts = case(Scene(servers, options.program, folder / name), *arguments)
             except Exception as error:  # noqa: BLE001 - whatever fails in one case, the others still run
                 (folder / f"{name}.log").write_text(traceback.format_exc())
                 verdict, facts, failed = "FAILED", " ".join(str(error).split())[:400], failed + 1

@@ -6,7 +6,6 @@ runs the pods, so no image is built. conda-forge has the programs in `etcd`, `ku
 `bubblewrap`, `jq` and `minio-server`.
 """
 
-import argparse
 import concurrent.futures
 import contextlib
 import http.client
@@ -23,6 +22,7 @@ import textwrap
 from pathlib import Path
 
 from cluster import Cluster, call, must, started, wait_until
+from command_line import common_parser
 from kubelet import Kubelet
 from manual import ROOT, blocks, replaced
 from server import Server
@@ -300,22 +300,21 @@ def start_bucket(stack, api, port):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="such as target/release/elysiactl")
-    parser.add_argument("--weaviate", required=True, help="a binary of the server")
-    parser.add_argument("--programs", required=True, help="the folder with the programs from conda-forge")
+    parser = common_parser(__doc__)
+    parser.add_argument("--programs", help="the folder with the programs from conda-forge [default: that of kube-apiserver]")
     parser.add_argument("--only", choices=["key", "no-key"], help="the server that is backed up")
-    parser.add_argument("--first-port", type=int, default=18000, help="the first of 50 free ports")
     options = parser.parse_args()
+    if not options.programs:
+        options.programs = Path(shutil.which("kube-apiserver") or parser.error("kube-apiserver is not in PATH")).parent
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        api, port = ApiServer(options.programs, folder, options.first_port), options.first_port
+        api, port = ApiServer(options.programs, folder, options.port), options.port
         api.start(stack)
         # These keys are wrong, and the secret of the page replaces them. They keep a pod without it from asking a cloud.
         bucket = {"AWS_ENDPOINT_URL": start_bucket(stack, api, port + 3), "AWS_ACCESS_KEY_ID": "no", "AWS_SECRET_ACCESS_KEY": "no"}
         kubelet = stack.enter_context(Kubelet(api, Path(options.program).resolve(), bucket))
         servers = {
-            "key": start_weaviate(stack, options.weaviate, api.folder / "first", port, KEY),
-            "no-key": start_weaviate(stack, options.weaviate, api.folder / "second", port + 20, None),
+            "key": start_weaviate(stack, options.server, api.folder / "first", port, KEY),
+            "no-key": start_weaviate(stack, options.server, api.folder / "second", port + 20, None),
         }
         for name in [options.only] if options.only else servers:
             on_volume, in_bucket = (Reader(f"{name}-{place}", kubelet, servers[name]) for place in ("volume", "bucket"))

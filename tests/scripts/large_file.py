@@ -7,14 +7,15 @@ import subprocess
 import tempfile
 import uuid
 
-from server import arguments
+from command_line import common_parser
+from server import own_server
 
-parser = arguments(__doc__)
+parser = common_parser(__doc__)
 parser.add_argument("--gigabytes", type=float, default=10)
 args = parser.parse_args()
 schema = {"class": "ElysiactlLiveLarge", "vectorizer": "none", "properties": [{"name": "body", "dataType": ["text"]}]}
 rest = json.dumps({"properties": {"body": "word " * 2000}, "vector": [0.25] * 16})[1:]
-with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
+with own_server(args), tempfile.NamedTemporaryFile("w", suffix=".json") as file:
     file.write(f'{{"schema":{json.dumps(schema)},"objects":[')
     for at in range(int(args.gigabytes * 100_000)):
         file.write(f'{"," if at else ""}{{"id":"{uuid.uuid4()}",{rest}')

@@ -4,10 +4,10 @@
 The script starts its own server on loopback, from a binary or an image. It judges by the server's own objects.
 """
 
-import argparse
 import inspect
 import os
 
+from command_line import common_parser
 from list_suite import indexed, interruptions, two_nodes, undisturbed
 from week import run_steps
 
@@ -16,17 +16,12 @@ PARTS = interruptions.PARTS + undisturbed.PARTS + indexed.PARTS + two_nodes.PART
 
 def parse_options():
     listing = "\n".join(f"  {part.__name__:12}{inspect.getdoc(part)}" for part in PARTS)
-    parser = argparse.ArgumentParser(
-        description=__doc__, epilog=f"parts:\n{listing}", formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("program", type=os.path.abspath, help="such as target/release/elysiactl")
-    parser.add_argument("server", help="a binary or an image; the part `expiry` needs 1.35 or newer")
+    parser = common_parser(__doc__, ports=40, server="a binary or an image; `expiry` needs 1.35 or newer", epilog=f"parts:\n{listing}")
     parser.add_argument("--parts", nargs="+", choices=[it.__name__ for it in PARTS], metavar="PART", help="run only these")
     parser.add_argument("--older", type=os.path.abspath, help="an older program, for the parts that compare or upgrade")
     parser.add_argument("--rounds", type=int, default=10, help="for each case with a cut or a kill [default: 10]")
     parser.add_argument("--lengths", type=int, nargs="+", help="of the lists in those cases")
     parser.add_argument("--commands", nargs="+", choices=interruptions.COMMANDS, default=["restore", "merge"])
-    parser.add_argument("--first-port", type=int, default=18000, help="the first of 40 free ports")
     options = parser.parse_args()
     impossible = set() if options.older else {"upgrades", "requests", "cost"}
     if impossible & set(options.parts or []):

@@ -2,7 +2,6 @@
 """Moves a collection while an application writes to it, kills the copy five times, and checks every acknowledged write.
 
 Then it moves 200 tenants that an application wakes and puts to sleep; see `sleeping_tenants.py`.
-Needs Weaviate 1.32 or newer. Creates and deletes only names that begin with `ElysiactlLiveMove`.
 """
 
 import concurrent.futures
@@ -15,7 +14,8 @@ import time
 import uuid
 
 import sleeping_tenants
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 
 OLD, NEW, ALIAS = (f"ElysiactlLiveMove{name}" for name in ["Old", "New", ""])
 WRITERS = 4
@@ -90,6 +90,7 @@ def move_objects(args):
     with tempfile.TemporaryDirectory() as state, concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
         writers = [pool.submit(write, server, keys[at::WRITERS], args.rate / WRITERS, stop) for at in range(WRITERS)]
         flags = f"--catch-up --block-writes --switch-alias {ALIAS} --resume --force --url {args.url} --grpc-url {args.grpc_url}"
+        flags += f" --rate {args.copy_rate}/s" if args.copy_rate else ""
         try:
             copy([args.program, "col", "copy", OLD, NEW, "-v", "--state-dir", state, *flags.split()])
             time.sleep(1)
@@ -107,20 +108,22 @@ def move_objects(args):
 
 
 def main():
-    parser = arguments(__doc__)
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.32 or later")
     parser.add_argument("--only", choices=["objects", "tenants"])
     parser.add_argument("--objects", type=int, default=100_000)
     parser.add_argument("--rate", type=int, default=200, help="writes per second")
+    parser.add_argument("--copy-rate", type=int, help="objects per second, so that a small copy lasts until its kills")
     parser.add_argument("--tenants", type=int, default=200)
-    parser.add_argument("--replicas", type=int, default=1, help="of each tenant")
+    parser.add_argument("--replicas", type=int, choices=(1, 2, 3), default=1, help="of each tenant, and the number of nodes")
     parser.add_argument("--runs", type=int, default=2, help="with tenants; a run with an odd seed has kills")
     parser.add_argument("--seed", type=int, default=0, help="of the first run")
     args = parser.parse_args()
-    if args.only != "tenants":
-        move_objects(args)
-    if args.only != "objects":
-        failed = [seed for seed in range(args.seed, args.seed + args.runs) if not sleeping_tenants.move(args, seed)]
-        assert not failed, f"the runs with these seeds have failed: {failed}"
+    with own_server(args, nodes=args.replicas):
+        if args.only != "tenants":
+            move_objects(args)
+        if args.only != "objects":
+            failed = [seed for seed in range(args.seed, args.seed + args.runs) if not sleeping_tenants.move(args, seed)]
+            assert not failed, f"the runs with these seeds have failed: {failed}"
 
 
 main()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs "The fast way back" of the manual on an empty real server that has the module `backup-filesystem`."""
+"""Runs "The fast way back" of the manual on a real server with the module `backup-filesystem`."""
 
 import os
 import re
@@ -9,10 +9,15 @@ import time
 import uuid
 from pathlib import Path
 
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 
-args = arguments(__doc__).parse_args()
-server = Server(args.url)
+
+def settings(folder):
+    return {"ENABLE_MODULES": "backup-filesystem", "BACKUP_FILESYSTEM_PATH": f"{folder}/backups"}
+
+
+args = common_parser(__doc__).parse_args()
 page = (Path(__file__).parents[2] / "docs/recover.md").read_text()
 section = page.split("## The fast way back")[1].split("\n## ")[0]
 own_restore, correction = re.findall(r"```\S+\n(.*?)```", section, re.DOTALL)
@@ -57,8 +62,8 @@ def delete_all():
         server.call("DELETE", f"schema/{name}")
 
 
-assert not server.call("GET", "schema")["classes"], "the server must be empty"
-with tempfile.TemporaryDirectory() as home:
+with own_server(args, settings=settings), tempfile.TemporaryDirectory() as home:
+    server = Server(args.url)
     for name in NAMES:
         properties = [{"name": "text", "dataType": ["text"]}]
         tenancy = {"enabled": name == "Rented"}

@@ -1,20 +1,18 @@
 #!/usr/bin/env python3
 """Runs the nightly line of the manual on real servers, while tenants come, sleep, wake and go.
 
-    TMPDIR=/dev/shm tests/scripts/nights.py --server ./weaviate --program target/release/elysiactl --nodes 3 --nights 100 --tenants 200
+    TMPDIR=/dev/shm tests/scripts/nights.py target/release/elysiactl ./weaviate --nodes 3 --nights 100 --tenants 200
 
 Every night must exit with 0 and leave the last seven archives. Those of the last night are restored, and compared with a
 ledger of all writes. The exit code is 1 after any finding, and the folder with the logs then stays.
 """
 
-import argparse
 import collections
 import json
 import math
 import random
 import re
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
@@ -26,6 +24,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from cluster import NODES, Cluster, call, must
+from command_line import common_parser
 
 PAGE = Path(__file__).parents[2] / "docs/backup.md"
 KEPT = 7
@@ -277,22 +276,10 @@ def objects(port, collection, tenant):
     raise RuntimeError(f"{path}: {reply}")
 
 
-def free_ports(count):
-    """The first of this number of free ports, below those that the system hands out."""
-    while True:
-        base = random.randrange(12_000, 30_000)
-        try:
-            for port in range(base, base + count):
-                socket.create_server(("127.0.0.1", port)).close()
-        except OSError:
-            continue
-        return base
-
-
 def findings(args, folder):
     vectorizer = ThreadingHTTPServer(("127.0.0.1", 0), Vectorizer)
     threading.Thread(target=vectorizer.serve_forever, daemon=True).start()
-    cluster = Cluster(args.server.resolve(), folder, free_ports(50), background_repair=True)
+    cluster = Cluster(args.server, folder, args.port, background_repair=True)
     cluster.nodes, cluster.settings = NODES[: args.nodes], {"ENABLE_MODULES": "text2vec-ollama"}
     with cluster:
         application = Application(cluster.port(1), args.nodes, f"http://127.0.0.1:{vectorizer.server_port}", args.seed)
@@ -313,9 +300,7 @@ def findings(args, folder):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", type=Path, required=True, help="the program of Weaviate")
-    parser.add_argument("--program", type=Path, required=True)
+    parser = common_parser(__doc__)
     parser.add_argument("--nodes", type=int, choices=(1, 3), default=1)
     parser.add_argument("--nights", type=int, default=100)
     parser.add_argument("--tenants", type=int, default=200)

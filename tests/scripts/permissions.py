@@ -5,7 +5,6 @@ With exactly the permissions of its row, a command must succeed. Without one of 
 warning, and if it fails, it must have changed nothing.
 """
 
-import argparse
 import os
 import re
 import secrets
@@ -16,6 +15,7 @@ import uuid
 from pathlib import Path
 
 from cluster import call, must, wait_until
+from command_line import common_parser
 
 PAGE = Path(__file__).parents[2] / "docs/permissions.md"
 # The words for the command in the first cell of each row.
@@ -39,7 +39,7 @@ class Node:
     """A server with the user `root`, and `tested`, who has one role."""
 
     def __init__(self, options, folder):
-        self.port, self.program, self.folder = options.first_port, Path(options.program).resolve(), Path(folder)
+        self.port, self.program, self.folder = options.port, Path(options.program).resolve(), Path(folder)
         self.root, self.tested = secrets.token_hex(16), secrets.token_hex(16)
         settings = {
             "PERSISTENCE_DATA_PATH": self.folder / "data",
@@ -146,10 +146,7 @@ def faults(node, command, has_tenants, actions):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--server", required=True, help="a Weaviate binary, 1.32 or later")
-    parser.add_argument("--program", default="target/release/elysiactl")
-    parser.add_argument("--first-port", type=int, default=22900, help="the first of six ports")
+    parser = common_parser(__doc__, ports=6, server="a binary of Weaviate 1.32 or later")
     options, has_failed = parser.parse_args(), False
     with tempfile.TemporaryDirectory() as folder:
         node = Node(options, folder)

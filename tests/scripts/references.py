@@ -2,10 +2,11 @@
 """Restores and copies collections that refer to each other to a second server, with kills and lost replies.
 
 A proxy in front of the target loses replies to writes and kills the program. Afterwards the REST listings of both servers
-must be equal. Creates and deletes only names that begin with `ElysiactlLiveRef`.
+must be equal.
 """
 
 import collections
+import copy
 import http.server
 import itertools
 import json
@@ -15,7 +16,8 @@ import tempfile
 import threading
 import uuid
 
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 
 BOOK, AUTHOR, NOTE = (f"ElysiactlLiveRef{name}" for name in ["Book", "Author", "Note"])
 TENANTS = {BOOK: [""], AUTHOR: [""], NOTE: ["blue", "red"]}
@@ -86,10 +88,7 @@ def until_done(proxy, command):
     assert proxy.run.returncode == 0, f"{command} ended with {proxy.run.returncode}"
 
 
-def main():
-    parser = arguments(__doc__)
-    parser.add_argument("--target-url", required=True)
-    args = parser.parse_args()
+def compare(args):
     source, target = Server(args.url), Server(args.target_url)
     proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
     proxy.target, through = target, f"http://127.0.0.1:{proxy.server_port}"
@@ -115,6 +114,15 @@ def main():
         print(f"{verb}{suffix and ', renamed'}: equal after {dict(proxy.faults)}")
     remove(source)
     remove(target)
+
+
+def main():
+    args = common_parser(__doc__, ports=100).parse_args()
+    second = copy.copy(args)
+    second.port += 50
+    with own_server(args), own_server(second):
+        args.target_url = second.url
+        compare(args)
 
 
 main()

@@ -4,7 +4,6 @@
 The server gives the error of one text to its whole group. After the advice, exactly the refused texts must be missing.
 """
 
-import argparse
 import http.server
 import json
 import re
@@ -16,6 +15,7 @@ import uuid
 from pathlib import Path
 
 from cluster import Cluster, must
+from command_line import common_parser
 
 OBJECTS, LONGEST_TEXT, FAILING_WORD = 300, 200, "blight"
 # The setting of each module that has the address of its service.
@@ -96,10 +96,7 @@ def follow_the_manual(case, command):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=Path, help="such as target/release/elysiactl")
-    parser.add_argument("server", help="a binary of the server")
-    parser.add_argument("--first-port", type=int, default=18100, help="the first of 50 free ports")
+    parser = common_parser(__doc__)
     options = parser.parse_args()
     model = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Model)
     threading.Thread(target=model.serve_forever, daemon=True).start()
@@ -109,7 +106,7 @@ def main():
     }
     troubles = [(follow_the_note, range(14, OBJECTS, 50), "long " * 50), (follow_the_manual, [14], FAILING_WORD)]
     with tempfile.TemporaryDirectory() as folder:
-        server = Cluster(options.server, folder, options.first_port, background_repair=False)
+        server = Cluster(options.server, folder, options.port, background_repair=False)
         server.nodes, server.settings = (1,), {"ENABLE_MODULES": ",".join(MODULES), "COHERE_APIKEY": "stub"}
         with server:
             for module, address in MODULES.items():

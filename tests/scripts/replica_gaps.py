@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
 """Backs up collections of three real nodes while an application inserts, directly and behind nginx.
 
-    tests/scripts/replica_gaps.py --server ./weaviate --program target/release/elysiactl healthy gaps
+    tests/scripts/replica_gaps.py target/release/elysiactl ./weaviate healthy gaps
 
 `healthy`: every backup exits 0 and has all earlier objects.
 `gaps`: the third node has missed 120 objects of a collection with single writes, and 4,000 of one with batches. No backup
 may exit 0 without them. With background repair, each must exit 0.
 """
 
-import argparse
 import contextlib
 import itertools
 import json
@@ -23,6 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import NODES, Cluster, call, wait_until
+from command_line import common_parser
 from replicas import STALE, Collection
 
 BALANCER = 0
@@ -123,20 +123,17 @@ def way_to(node):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.37 or later")
     parser.add_argument("scenarios", nargs="+", choices=("healthy", "gaps"))
-    parser.add_argument("--server", required=True, help="the binary of Weaviate 1.37 or later")
-    parser.add_argument("--program", required=True, help="the binary of elysiactl")
-    parser.add_argument("--first-port", type=int, default=22000, help="the first of 50 free ports")
     parser.add_argument("--background-repair", action="store_true")
     parser.add_argument("--without-graphql", action="store_true")
     parser.add_argument("--backups", type=int, default=20, help="the number of healthy backups by each way")
     parser.add_argument("--at-once", type=int, default=5, help="the number of healthy backups at the same time")
     parser.add_argument("--retry-for", default="10m", help="passed on")
     parser.add_argument("--flags", default="", help="more flags for each backup, such as --flags=--verify")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(options.server, folder, options.first_port, options.background_repair)
+        cluster = Cluster(options.server, folder, options.port, options.background_repair)
         cluster.settings["DISABLE_GRAPHQL"] = str(options.without_graphql).lower()
         with cluster:
             cluster.start_balancer()

@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Runs elysiactl against three real nodes, and judges it by a ledger of acknowledged writes and by listing each replica.
 
-    tests/scripts/replicas.py --server ./weaviate --program target/release/elysiactl stale restore deletions writers moves
+    tests/scripts/replicas.py target/release/elysiactl ./weaviate stale restore deletions writers moves
 
 Each line of the output is one run. The exit code is 1 if a run ended with 0 and wrong data that it did not mark as
 unproven, or if it failed although the server or --node-url could have healed the replica.
 """
 
-import argparse
 import http.client
 import itertools
 import json
@@ -24,6 +23,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import NODES, Cluster, call, must, wait_until
+from command_line import common_parser
 
 STRATEGIES = ("TimeBasedResolution", "NoAutomatedResolution", "DeleteOnConflict")
 STALE = 3
@@ -366,11 +366,8 @@ class Trial:
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = common_parser(__doc__)
     parser.add_argument("scenarios", nargs="+", choices=("stale", "repairs", "restore", "deletions", "writers", "moves"))
-    parser.add_argument("--server", required=True, help="the binary of Weaviate")
-    parser.add_argument("--program", required=True, help="the binary of elysiactl")
-    parser.add_argument("--first-port", type=int, default=22000, help="the first of 50 free ports")
     parser.add_argument("--background-repair", action="store_true")
     parser.add_argument("--balancer", action="store_true", help="go through nginx, which alternates with each request")
     parser.add_argument("--node-urls", action="store_true", help="pass the address of each node")
@@ -381,10 +378,10 @@ def main():
     parser.add_argument("--drain", help="passed on to a move")
     parser.add_argument("--retry-for", default="3m", help="passed on")
     parser.add_argument("--verbose", action="store_true", help="print the output of every run")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     with (
         tempfile.TemporaryDirectory() as folder,
-        Cluster(options.server, folder, options.first_port, options.background_repair) as cluster,
+        Cluster(options.server, folder, options.port, options.background_repair) as cluster,
     ):
         if options.balancer:
             cluster.start_balancer()

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Backups that skip inactive tenants, lost jobs and schedules: what is kept, and what one command restores.
 
-Starts the given `weaviate` and `minio` on loopback. Needs GNU time, and faketime, which dates the earlier backups.
+Starts the server and `minio` on loopback. Needs GNU time, and faketime, which dates the earlier backups.
 The cases whose names start with `sixty` take several minutes each, and print the memory and the time of the restore.
 """
 
-import argparse
 import contextlib
+import os
 import random
 import re
 import secrets
@@ -21,6 +21,7 @@ import uuid
 from pathlib import Path
 
 from cluster import Cluster, started, wait_until
+from command_line import common_parser
 from histories import RUNBOOK, Site, commands
 from server import Server
 
@@ -373,21 +374,20 @@ def start_servers(options, stack):
     """Returns the cluster, and the variables that lead to the bucket."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
     (folder / "store/backups").mkdir(parents=True)
-    store, secret = f"127.0.0.1:{options.first_port}", secrets.token_hex(16)
+    store, secret = f"127.0.0.1:{options.port}", secrets.token_hex(16)
     settings = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": secret, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off", "HOME": str(folder)}
+    settings["PATH"] = os.environ["PATH"]
     stack.enter_context(started([options.minio, "server", folder / "store", "--address", store], folder / "minio.log", settings))
     wait_until("MinIO", lambda: Server(f"http://{store}").send("GET", "/minio/health/cluster")[0] == 200)
-    cluster = Cluster(options.weaviate, folder, options.first_port, background_repair=False)
+    cluster = Cluster(options.server, folder, options.port, background_repair=False)
     cluster.nodes = [1]
     bucket = {"AWS_ENDPOINT_URL": f"http://{store}", "AWS_ACCESS_KEY_ID": "root", "AWS_SECRET_ACCESS_KEY": secret}
     return stack.enter_context(cluster), bucket
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    for name in "program", "weaviate", "minio":
-        parser.add_argument(name, type=lambda it: Path(it).resolve())
-    parser.add_argument("--first-port", type=int, default=18740, help="the first of 20")
+    parser = common_parser(__doc__, ports=20)
+    parser.add_argument("--minio", default="minio")
     parser.add_argument("--only", default="", help="a regular expression for the names of the cases")
     parser.add_argument("--tenants", type=int, default=2000, help="in the sixty nights")
     parser.add_argument("--pairs", type=int, default=0, help="how often to time the restore against one of a single archive")

@@ -5,7 +5,6 @@ It starts its own servers from the given binary, and needs the package `weaviate
 The seed fixes the cases and their data. What a fault meets inside the server also depends on timing.
 """
 
-import argparse
 import collections
 import contextlib
 import shutil
@@ -16,6 +15,7 @@ import time
 import traceback
 from pathlib import Path
 
+from command_line import common_parser
 from search_suite.cases import MODES, Case, Groups
 from search_suite.checks import CHECKS
 from search_suite.faults import CRASH_AFTER, FAULTS
@@ -42,11 +42,9 @@ def arguments():
             raise ValueError(text)
         return Path(path).resolve()
 
-    parser = argparse.ArgumentParser(description=__doc__, epilog=NAMES, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = common_parser(__doc__, epilog=NAMES)
     add = parser.add_argument
     add("names", nargs="*", type=name, default=Groups.NAMES, help="groups and cases (default: all groups)")
-    add("--server", type=program, required=True, help="a binary of Weaviate")
-    add("--program", type=program, required=True, help="such as target/release/elysiactl")
     add("--earlier-program", type=program, help="the release 91d56b5f: it begins jobs, and leaves the holes for `check`")
     add("--nodes", type=int, choices=(1, 3), default=1)
     add("--indexing", choices=("sync", "async"), help="run the groups only without or only with ASYNC_INDEXING")
@@ -93,7 +91,7 @@ def main():
         chosen = [name for name in options.names if name in Groups.NAMES and indexing in options.indexing]
         if not cases and not chosen:
             continue
-        with Servers(options.server, options.folder / indexing, options.nodes, is_async) as servers:
+        with Servers(options.server, options.folder / indexing, options.nodes, is_async, options.port) as servers:
             print(f"Weaviate {servers.call('GET', 'meta')['version']}, nodes: {options.nodes}, indexing: {indexing}", flush=True)
             for group in [cases, *(getattr(groups, name)(servers) for name in chosen)]:
                 for case in group:

@@ -1,9 +1,12 @@
 """What the scripts for real servers share. They need only Python's standard library."""
 
-import argparse
+import contextlib
 import http.client
 import json
+import tempfile
 import urllib.parse
+
+from cluster import Cluster
 
 
 class Server:
@@ -37,10 +40,15 @@ class Server:
         return found
 
 
-def arguments(description):
-    """A parser for the program and the addresses of a server without authentication."""
-    parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("program", help="such as target/release/elysiactl")
-    parser.add_argument("--url", default="http://127.0.0.1:8080")
-    parser.add_argument("--grpc-url", default="http://127.0.0.1:50051")
-    return parser
+@contextlib.contextmanager
+def own_server(options, nodes=1, settings=lambda folder: {}):
+    """Runs an empty server without authentication on 50 ports, and sets `options.url` and `options.grpc_url` to its first node.
+
+    `settings` returns more variables for a server whose files are in the given folder.
+    """
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = Cluster(options.server, folder, options.port, background_repair=True)
+        cluster.nodes, cluster.settings = range(1, nodes + 1), settings(folder)
+        with cluster:
+            options.url, options.grpc_url = cluster.url(1), cluster.grpc_url(1)
+            yield

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Backs up and restores one collection with deploy/slurm/partitions.sbatch on a real Slurm, while tasks are killed, requeued and cancelled.
 
-Starts `munged`, `slurmctld`, `slurmd` (Debian's `slurm-wlm` and `munge`), the given `weaviate` and `minio` on loopback. Needs root,
+Starts `munged`, `slurmctld`, `slurmd` (Debian's `slurm-wlm` and `munge`), the server and `minio` on loopback. Needs root,
 and the Python package `duckdb`. The restored collection must be identical, and DuckDB must find each object once in the archive.
 """
 
-import argparse
 import contextlib
 import ipaddress
 import json
@@ -25,6 +24,7 @@ from pathlib import Path
 
 import duckdb
 from cluster import started, wait_until
+from command_line import common_parser
 from disasters import Site
 
 SCRIPT = Path(__file__).resolve().parents[2] / "deploy/slurm/partitions.sbatch"
@@ -189,14 +189,11 @@ def check_archive(site, ids):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="such as target/release/elysiactl")
-    parser.add_argument("weaviate", help="the server's binary")
+    parser = common_parser(__doc__, ports=53)
     parser.add_argument("--minio", default="minio")
     parser.add_argument("--mc", default="mc")
     parser.add_argument("--objects", type=int, default=100_000)
     parser.add_argument("--rate", type=int, default=4000, help="objects per second, so that a task lasts long enough to be disturbed")
-    parser.add_argument("--first-port", type=int, default=18000, help="the first of 53 free ports")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
     parser.set_defaults(nodes=1)
     options = parser.parse_args()
@@ -208,7 +205,7 @@ def main():
         site.start_bucket()
         site.replace_everything()
         ids = fill(site, options.objects)
-        slurm = Slurm(folder / "slurm", options.first_port + 51, options.program)
+        slurm = Slurm(folder / "slurm", options.port + 51, options.program)
         slurm.start(stack)
         slurm.variables |= site.variables()
         run_job(slurm, options, "backup", f"col backup Article -o {DESTINATION} --format parquet --part-size 64kB")

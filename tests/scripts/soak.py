@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Backs up two collections on three real nodes again and again, under writers, restarts of nodes and kills of the program.
 
-    tests/scripts/soak.py --server ./weaviate --program target/release/elysiactl --folder /tmp/soak --seed 1 --minutes 60
+    tests/scripts/soak.py target/release/elysiactl ./weaviate --folder /tmp/soak --seed 1 --minutes 60
 
 Each archive is read without elysiactl (this needs Linux, age, zstd and pyarrow) and judged by a ledger of all writes. One slow
 backup runs all the time. A seed repeats the jobs and faults, but not their timing. The exit code is 1 after any finding.
 """
 
-import argparse
 import base64
 import collections
 import contextlib
@@ -33,6 +32,7 @@ from pathlib import Path
 
 import pyarrow.parquet
 from cluster import NODES, Cluster, must, started, wait_until
+from command_line import common_parser
 from replicas import Collection, Writers, value_of
 
 INACTIVE = ["c", "d"]
@@ -319,16 +319,13 @@ def create_ledgers(cluster):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", required=True, help="the binary of Weaviate 1.40 or later")
-    parser.add_argument("--program", required=True, type=Path, help="the binary of elysiactl")
+    parser = common_parser(__doc__, server="a binary of Weaviate 1.40 or later")
     parser.add_argument("--folder", required=True, type=lambda it: Path(it).resolve(), help="a new folder for data and logs")
-    parser.add_argument("--first-port", type=int, default=22000, help="the first of 50 free ports")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--minutes", type=float, default=60)
     options = parser.parse_args()
     options.folder.mkdir(parents=True)
-    with Cluster(options.server, options.folder, options.first_port, background_repair=True) as cluster:
+    with Cluster(options.server, options.folder, options.port, background_repair=True) as cluster:
         ledgers = plain, tenants = create_ledgers(cluster)
         soak = Soak(options, cluster)
         with plain, tenants, ThreadPoolExecutor(4) as pool:

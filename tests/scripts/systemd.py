@@ -6,7 +6,6 @@ must end with a refusal of that key, which shows that the service has read and s
 `cpio`, `binutils` and `systemd`, and the files of `busybox-static` and `linux-image-cloud-amd64`, which `dpkg -x` unpacks.
 """
 
-import argparse
 import re
 import shlex
 import shutil
@@ -14,6 +13,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from command_line import common_parser
 from manual import ROOT, blocks
 
 PAGE = "systemd"
@@ -146,10 +146,11 @@ def build_guest(root, options):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="such as target/release/elysiactl")
-    parser.add_argument("--kernel", required=True, type=Path, help="the file vmlinuz-…")
-    parser.add_argument("--busybox", required=True, help="a static binary")
+    parser = common_parser(__doc__, server=None)
+    kernel = max(Path("/boot").glob("vmlinuz-*"), default=None)
+    parser.add_argument("--kernel", type=Path, default=kernel, required=not kernel, help="the file vmlinuz-… [default: in /boot]")
+    busybox = shutil.which("busybox")
+    parser.add_argument("--busybox", default=busybox, required=not busybox, help="a static binary [default: in PATH]")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         build_guest(Path(folder, "root"), options)

@@ -2,7 +2,7 @@
 """Closes the terminal of backups with --block-writes, and kills the tmux of backups with --activate-tenants.
 
 Each time writes must be allowed, the tenants must be inactive again, the hook must have run, and the resumed backup must
-restore exactly. Needs a real server, bash and tmux. Only collections whose names begin with `Hangup` are changed.
+restore exactly. Needs bash and tmux.
 """
 
 import os
@@ -16,12 +16,12 @@ import time
 import uuid
 from pathlib import Path
 
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 
-parser = arguments(__doc__)
+parser = common_parser(__doc__)
 parser.add_argument("--times", type=int, default=20)
 args = parser.parse_args()
-server = Server(args.url)
 PROGRAM = str(Path(args.program).resolve())
 PLAIN, RENTED, COPY = "HangupPlain", "HangupRented", "HangupCopy"
 TENANTS = ["a", "b", "c"]
@@ -142,4 +142,6 @@ def main():
     assert not failed, f"{failed} of {2 * args.times} have failed"
 
 
-main()
+with own_server(args):
+    server = Server(args.url)
+    main()

@@ -4,7 +4,6 @@
 The restore must end verified and within its memory, and searches must find the objects. Needs nginx and GNU time.
 """
 
-import argparse
 import contextlib
 import json
 import os
@@ -18,6 +17,7 @@ import uuid
 from pathlib import Path
 
 from cluster import Cluster, must, started, wait_until
+from command_line import common_parser
 from search_suite.commit_log import tear
 
 CERTIFICATES = Path(__file__).resolve().parent.parent / "cli/certificates"
@@ -136,19 +136,16 @@ class Site:
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=os.path.abspath, help="such as target/release/elysiactl")
-    parser.add_argument("--weaviate", required=True, help="the binary of the server")
+    parser = common_parser(__doc__, ports=20)
     parser.add_argument("--objects", type=int, default=100_000)
     parser.add_argument("--dimensions", type=int, default=16)
     parser.add_argument("--search-every", type=int, default=1, metavar="N", help="search for only one in N objects at the end")
     parser.add_argument("--tear", action="store_true", help="cut the log of the graph where a crash does the most harm")
     parser.add_argument("--megabytes", type=int, default=150, help="the most memory that the restore may use")
-    parser.add_argument("--port", type=int, default=23000, help="the first of 20 free ports")
     parser.add_argument("--patience", type=float, default=3600, help="the seconds that a step may take")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(args.weaviate, Path(folder), args.port, background_repair=False)
+        cluster = Cluster(args.server, Path(folder), args.port, background_repair=False)
         cluster.nodes = (1,)
         with cluster:
             site = Site(args, cluster)

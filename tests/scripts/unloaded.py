@@ -4,7 +4,6 @@
 With --record, it prints the replies of the damaged server instead, for tests/project/conformance.
 """
 
-import argparse
 import contextlib
 import json
 import os
@@ -15,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 from cluster import Cluster, call, must, wait_until
+from command_line import common_parser
 from record_exchanges import Recording
 
 FILES = Path(__file__).resolve().parents[1] / "commands/orchard/files"
@@ -160,11 +160,8 @@ def record(site):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=os.path.abspath, help="such as target/release/elysiactl")
-    parser.add_argument("--weaviate", required=True, help="the binary of the server")
+    parser = common_parser(__doc__)
     parser.add_argument("--nodes", type=int, choices=[1, 3], default=1)
-    parser.add_argument("--port", type=int, default=21000, help="the first of 50 free ports")
     parser.add_argument("--lazy", action="store_true", help="let the server load shards lazily")
     parser.add_argument("--only", help="the name of one case")
     parser.add_argument("--record", action="store_true")
@@ -173,7 +170,7 @@ def main():
     cases = [record] if args.record else [whole_collections, one_tenant] if args.nodes == 1 else [one_replica]
     for case in [it for it in cases if args.only in (None, it.__name__)]:
         with tempfile.TemporaryDirectory() as folder:
-            cluster = Cluster(args.weaviate, folder, args.port, background_repair=True)
+            cluster = Cluster(args.server, folder, args.port, background_repair=True)
             cluster.nodes = cluster.nodes[: args.nodes]
             # So few objects get segments only with these settings.
             cluster.settings = {"PERSISTENCE_MAX_REUSE_WAL_SIZE": 0, "PERSISTENCE_MEMTABLES_FLUSH_DIRTY_AFTER_SECONDS": 1}

@@ -5,9 +5,7 @@ A server is the path of a binary, or the name of an image such as `semitechnolog
 Linux. The script starts its own servers on loopback, and needs nginx. It judges by the server's own schema and objects.
 """
 
-import argparse
 import inspect
-import os
 import shutil
 import sys
 import tempfile
@@ -15,24 +13,20 @@ import time
 import traceback
 from pathlib import Path
 
+from command_line import common_parser
 from week_suite import one_version, two_versions
 
 
 def parse_options():
     steps = one_version.STEPS + two_versions.STEPS
     listing = "\n".join(f"  {step.__name__:17}{inspect.getdoc(step)}" for step in steps)
-    parser = argparse.ArgumentParser(
-        description=__doc__, epilog=f"steps:\n{listing}", formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("program", type=os.path.abspath, help="such as target/debug/elysiactl")
-    parser.add_argument("server", help="a binary or an image")
+    parser = common_parser(__doc__, ports=100, server="a binary or an image", epilog=f"steps:\n{listing}")
     parser.add_argument("newer", nargs="?", help="a newer server; then only the steps for two versions run")
     parser.add_argument("--steps", nargs="+", metavar="STEP", help="run only these")
-    parser.add_argument("--first-port", type=int, default=18000, help="the first of 100 free ports")
     parser.add_argument(
         "--test-programs", type=Path, metavar="FOLDER", help="has the test programs `formats` and `simulation` [default: cargo]"
     )
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     possible = {step.__name__: step for step in (two_versions if options.newer else one_version).STEPS}
     if unknown := set(options.steps or []) - possible.keys():
         parser.error(f"no such step for these servers: {', '.join(sorted(unknown))}")

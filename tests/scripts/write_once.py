@@ -3,7 +3,7 @@
 
 Starts the given `minio` on loopback, and sets it up with `mc`. A second key prunes: first while everything is locked, then
 after the locks of the first nights have ended. Every kept archive must restore to the state of its night, and no key may
-have a second version. Creates and deletes only collections whose names begin with `ElysiactlLiveOnce`.
+have a second version.
 """
 
 import collections
@@ -18,7 +18,8 @@ import uuid
 from pathlib import Path
 
 from cluster import wait_until
-from server import Server, arguments
+from command_line import common_parser
+from server import Server, own_server
 
 NAME, COPY = "ElysiactlLiveOnce", "ElysiactlLiveOnceCopy"
 DESTINATION = "s3://vault/nightly"
@@ -161,16 +162,15 @@ def check_prunes(vault, archives):
 
 
 def main():
-    parser = arguments(__doc__)
+    parser = common_parser(__doc__)
     parser.add_argument("--minio", default="minio")
     parser.add_argument("--mc", default="mc")
-    parser.add_argument("--port", type=int, default=9000)
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
     options = parser.parse_args()
     print(f"seed {options.seed}")
     random.seed(options.seed)
-    server = Server(options.url)
-    with tempfile.TemporaryDirectory() as folder, Vault(options, folder).started() as vault:
+    with own_server(options), tempfile.TemporaryDirectory() as folder, Vault(options, folder).started() as vault:
+        server = Server(options.url)
         try:
             server.call("POST", "schema", {"class": NAME, "vectorizer": "none", "properties": [{"name": "text", "dataType": ["text"]}]})
             change(server, range(OBJECTS))

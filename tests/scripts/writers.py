@@ -5,7 +5,6 @@ Only two kinds of lost writes are excused: one between the job's last read of th
 the deletion of an object that the job has never seen. The program uses REST, so that the relay can read its requests.
 """
 
-import argparse
 import contextlib
 import http.client
 import itertools
@@ -19,6 +18,7 @@ import threading
 import time
 
 from cluster import Cluster, call, must, wait_until
+from command_line import common_parser
 from writer_suite.application import ANCHORS, Application, fields_of, key_of, whole
 from writer_suite.judge import judge
 from writer_suite.relay import Relay
@@ -222,11 +222,8 @@ class Case:
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", type=os.path.abspath, help="such as target/release/elysiactl")
-    parser.add_argument("--weaviate", required=True, help="the binary of the server")
+    parser = common_parser(__doc__)
     parser.add_argument("--nodes", type=int, choices=[1, 3], default=1)
-    parser.add_argument("--port", type=int, default=21000, help="the first of 50 free ports")
     parser.add_argument("--objects", type=int, default=600)
     parser.add_argument("--commands", nargs="+", choices=COMMANDS, default=list(COMMANDS))
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
@@ -234,7 +231,7 @@ def main():
     parser.add_argument("--keep", help="an empty folder for data and logs, which stays")
     args, failures = parser.parse_args(), 0
     with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(args.weaviate, args.keep or folder, args.port, background_repair=False)
+        cluster = Cluster(args.server, args.keep or folder, args.port, background_repair=False)
         cluster.nodes = cluster.nodes[: args.nodes]
         with cluster:
             for number, (fault, command) in enumerate(itertools.product(args.faults, args.commands), args.seed):

@@ -3,7 +3,6 @@
 It starts two servers from the given binary.
 """
 
-import argparse
 import shutil
 import signal
 import sys
@@ -11,6 +10,8 @@ import tempfile
 import time
 import traceback
 from pathlib import Path
+
+from command_line import common_parser
 
 from . import model
 from .cases import CASES
@@ -24,17 +25,10 @@ def arguments():
             raise ValueError(text)
         return names
 
-    def program(text):
-        if not (path := shutil.which(text)):
-            raise ValueError(text)
-        return Path(path).resolve()
-
-    parser = argparse.ArgumentParser("tests/scripts/applications", description=__doc__, epilog=f"Cases: {' '.join(CASES)}")
+    parser = common_parser(__doc__, ports=100, epilog="Cases:\n  " + "\n  ".join(CASES))
+    parser.prog = "tests/scripts/applications"
     add = parser.add_argument
     add("names", nargs="*", type=cases, help="the cases that have these words, such as `dify` or `restore:dify` (default: all)")
-    add("--server", type=program, required=True, help="a binary of Weaviate")
-    add("--program", type=program, required=True, help="such as target/release/elysiactl")
-    add("--first-port", type=int, default=24000, help="the first of 100 free ports (default: 24000)")
     add("--seed", type=int, default=1, help="chooses the texts (default: 1)")
     add("--patience", type=int, default=300, help="seconds that one process may take (default: 300)")
     return parser.parse_intermixed_args()
@@ -62,9 +56,9 @@ def main():
     model.loaded()
     folder = Path(tempfile.mkdtemp(prefix="elysiactl-applications-"))
     with (
-        model.provider(options.first_port) as provider,
-        running(options.server, folder / "source", options.first_port, provider) as source,
-        running(options.server, folder / "target", options.first_port + 50, provider) as target,
+        model.provider(options.port) as provider,
+        running(options.server, folder / "source", options.port, provider) as source,
+        running(options.server, folder / "target", options.port + 50, provider) as target,
     ):
         print(f"Weaviate {source.call('GET', 'meta')['version']}, model: {model.MODEL}", flush=True)
         passed = sum(passes(name, Run(folder / name.replace(":", "-"), source, target, options)) for name in names)

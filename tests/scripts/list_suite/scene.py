@@ -102,7 +102,7 @@ def differences(expected, found):
 @contextlib.contextmanager
 def new_scene(options, folder, users, nodes=1, **variables):
     """Starts a server that has these further variables, and this number of users."""
-    cluster = servers(options.server, folder, options.first_port, nodes)
+    cluster = servers(options.server, folder, options.port, nodes)
     cluster.settings |= variables
     with cluster, Interrupter(cluster.port(1)) as relay:
         scene = Scene(options, folder, cluster, relay)

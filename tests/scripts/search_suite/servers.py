@@ -1,29 +1,16 @@
 """The nodes that the cases share, and the requests that prepare a case."""
 
-import contextlib
-import random
 import re
-import socket
 
 from cluster import Cluster, must, wait_until
 
 MEMORY_LIMIT_MIB = 512
 
 
-def free_ports():
-    """The first of 50 free ports, below those that the system gives to clients."""
-    for base in random.sample(range(12000, 30000, 50), 100):
-        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
-            for port in range(base, base + 50):
-                stack.enter_context(socket.create_server(("127.0.0.1", port)))
-            return base
-    raise OSError("there are no 50 free ports in a row")
-
-
 class Servers(Cluster):
-    def __init__(self, binary, folder, nodes, is_async, port=None):
+    def __init__(self, binary, folder, nodes, is_async, port):
         folder.mkdir()
-        super().__init__(binary, folder, port or free_ports(), background_repair=True)
+        super().__init__(binary, folder, port, background_repair=True)
         self.nodes, self.is_async = self.nodes[:nodes], is_async
         self.settings = {"ASYNC_INDEXING": str(is_async).lower(), "DISK_USE_READONLY_PERCENTAGE": 99}
         self.settings["GOMEMLIMIT"] = f"{MEMORY_LIMIT_MIB}MiB"

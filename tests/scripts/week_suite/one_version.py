@@ -14,13 +14,13 @@ ROLE = {"name": "reader", "permissions": [{"action": "read_data", "data": {"coll
 
 def kinds(options, folder):
     """Every kind of collection that the version can create makes a round trip."""
-    with servers(options.server, folder, options.first_port) as cluster:
+    with servers(options.server, folder, options.port) as cluster:
         run_live_test(options, cluster, "formats", "live::every_kind_of_collection_comes_back_equal_by_one_layout")
 
 
 def nights(options, folder):
     """`config init`, three nights, `status`, a drill and the runbook, with roles where the version has them."""
-    with servers(options.server, folder / "lost", options.first_port, is_secured=True) as cluster:
+    with servers(options.server, folder / "lost", options.port, is_secured=True) as cluster:
         application = Application(cluster)
         application.fill()
         saves_roles = application.version >= (1, 32)
@@ -35,7 +35,7 @@ def nights(options, folder):
         machine.run("status")
         machine.run("backups drill --same-cluster")
         expected = application.state()
-    with servers(options.server, folder / "new", options.first_port, is_secured=True) as cluster:
+    with servers(options.server, folder / "new", options.port, is_secured=True) as cluster:
         access = "--with-access --new-keys-to keys.json" if saves_roles else ""
         Machine(options.program, folder / "new-home", cluster).run(f"{RUNBOOK} --from {folder}/backups {access}")
         application = Application(cluster)
@@ -46,7 +46,7 @@ def nights(options, folder):
 
 def mishaps(options, folder):
     """A killed restore, a `--replace` after somebody has tuned an index, and both kinds of clear."""
-    with servers(options.server, folder, options.first_port) as cluster:
+    with servers(options.server, folder, options.port) as cluster:
         application = Application(cluster)
         machine = Machine(options.program, folder / "home", cluster)
         application.fill()
@@ -67,13 +67,13 @@ def mishaps(options, folder):
 
 def tasks(options, folder):
     """30 of the simulation's ordinary tasks."""
-    with servers(options.server, folder, options.first_port) as cluster:
+    with servers(options.server, folder, options.port) as cluster:
         run_live_test(options, cluster, "simulation", "tasks::on_a_real_server_every_task_gets_through", COUNT="30")
 
 
 def replicas(options, folder):
     """On three nodes behind nginx: a round trip, a `--replace` and the clears of collections that are filled at QUORUM."""
-    with servers(options.server, folder, options.first_port, nodes=3) as cluster:
+    with servers(options.server, folder, options.port, nodes=3) as cluster:
         cluster.start_balancer()
         application = Application(cluster, node=0)
         machine = Machine(options.program, folder / "home", cluster, node=0)
@@ -96,13 +96,13 @@ def replicas(options, folder):
 
 def answers(options, folder):
     """After each way to write a collection, its filters, keyword searches, sortings and aggregations answer as the source's."""
-    with servers(options.server, folder, options.first_port) as cluster:
+    with servers(options.server, folder, options.port) as cluster:
         compare_answers(options.program, folder, cluster)
 
 
 def replica_answers(options, folder):
     """The same on each of three nodes."""
-    with servers(options.server, folder, options.first_port, nodes=3) as cluster:
+    with servers(options.server, folder, options.port, nodes=3) as cluster:
         compare_answers(options.program, folder, cluster)
 
 

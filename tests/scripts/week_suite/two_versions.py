@@ -19,8 +19,8 @@ DERIVED = ("/asyncEnabled", "/usingBlockMaxWAND", "/skipDefaultQuantization")
 def copy(options, folder):
     """With two servers: a copy from the older one to the newer one."""
     with (
-        servers(options.server, folder / "older", options.first_port) as older,
-        servers(options.newer, folder / "newer", options.first_port + 50) as newer,
+        servers(options.server, folder / "older", options.port) as older,
+        servers(options.newer, folder / "newer", options.port + 50) as newer,
     ):
         source = Application(older)
         source.fill()
@@ -32,7 +32,7 @@ def copy(options, folder):
 
 def upgrade(options, folder):
     """With two servers: an upgrade in place, and then `status`, a backup, a clear and a restore."""
-    with servers(options.server, folder / "data", options.first_port) as cluster:
+    with servers(options.server, folder / "data", options.port) as cluster:
         application = Application(cluster)
         machine = Machine(options.program, folder / "home", cluster)
         application.fill()
@@ -43,7 +43,7 @@ def upgrade(options, folder):
         if has_weather:
             application.must("POST", "objects", {"class": "Weather", "properties": {"max_temp": 31.5}})
         cluster.stop(1)
-    with servers(options.newer, folder / "data", options.first_port) as cluster:
+    with servers(options.newer, folder / "data", options.port) as cluster:
         application = Application(cluster)
         if has_weather:
             restore_reserved_name(application, Machine(options.program, folder / "other-home", cluster))
@@ -64,8 +64,8 @@ def upgrade(options, folder):
 def settings(options, folder):
     """With two servers: collections with every optional setting are restored and copied to the newer one."""
     with (
-        servers(options.server, folder / "older", options.first_port) as older,
-        servers(options.newer, folder / "newer", options.first_port + 50) as newer,
+        servers(options.server, folder / "older", options.port) as older,
+        servers(options.newer, folder / "newer", options.port + 50) as newer,
     ):
         source, target = Application(older), Application(newer)
         schemas = optional_settings.schemas(source.version)
