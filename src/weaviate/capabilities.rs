@@ -1,12 +1,12 @@
 //! Which server version can do what. No other file compares versions.
 //!
-//! The table comes from tests on 1.19, 1.24, 1.27, 1.32, 1.36 and 1.40, and from the source code of the releases.
+//! The table comes from tests on 1.19, 1.24, 1.27, 1.32, 1.36 and 1.38 to 1.41, and from the source code of the releases.
 
 /// Major and minor version.
 pub(crate) type Version = (u32, u32);
 
 /// The newest tested version.
-pub(crate) const NEWEST_TESTED: Version = (1, 40);
+pub(crate) const NEWEST_TESTED: Version = (1, 41);
 
 /// A version with its patch number. The default stands for an unknown one, which can do nothing.
 #[derive(Clone, Copy, Debug, Default)]
@@ -101,6 +101,26 @@ pub(crate) enum Capability {
     GeoCache,
     /// All replicas give an object the same update time when references are appended to it.
     SharedAppendTime,
+    /// A deletion skips the shards in which its filter matches nothing, and stops counting one above its limit.
+    BoundedDeletions,
+    /// A shard stays writable while it trains a quantizer, so nothing shows that a training is under way.
+    TrainingWhileWritable,
+    /// The role `operator_metadata_reader` is built in.
+    MetadataReaderRole,
+    /// A permission ignores its `object`, and covers all objects.
+    WholeCollectionPermissions,
+    /// A permission keeps `.*` as it was typed, and does not expand it to `..*`.
+    RegexDotStar,
+    /// A database user can have `expiresAt`.
+    UserExpiry,
+    /// A collection that configures no vector gets no vector index, and no default vectorizer.
+    VectorlessCollections,
+    /// The filter strategy `pathseer`.
+    PathSeer,
+    /// A new index with rotational quantization must have the distance cosine, dot or l2-squared.
+    RqDistanceCheck,
+    /// Quantizers have `rescoreFactor`, and choose their `rescoreLimit` themselves.
+    AutomaticRescoring,
 }
 
 impl Capability {
@@ -122,6 +142,11 @@ impl Capability {
             Self::SharedAppendTime => 38,
             Self::FourBitRotationalQuantization => 39,
             Self::WholeRepairs | Self::ReplicaStatus | Self::RefusedBatches | Self::GeoCache => 40,
+            Self::BoundedDeletions | Self::TrainingWhileWritable => 40,
+            Self::MetadataReaderRole | Self::WholeCollectionPermissions => 40,
+            Self::VectorlessCollections | Self::PathSeer => 40,
+            Self::UserExpiry | Self::RqDistanceCheck | Self::AutomaticRescoring => 41,
+            Self::RegexDotStar => 42,
         };
         (1, minor)
     }
@@ -134,10 +159,12 @@ impl Capability {
             Self::QuantizerRecovery => &[((1, 35), 19), ((1, 36), 13), ((1, 37), 2)],
             Self::ReservedSuffixes => &[((1, 35), 20), ((1, 36), 15), ((1, 37), 5)],
             Self::SharedAppendTime => &[((1, 36), 18), ((1, 37), 8)],
-            Self::GeoCache => &[((1, 38), 10)],
+            Self::GeoCache | Self::RefusedBatches => &[((1, 38), 10), ((1, 39), 1)],
             Self::WholeRepairs => &[((1, 37), 14), ((1, 38), 7), ((1, 39), 0)],
-            // 1.39.0 was released before this patch.
-            Self::RefusedBatches => &[((1, 38), 10)],
+            Self::BoundedDeletions => &[((1, 39), 7)],
+            Self::MetadataReaderRole => &[((1, 39), 10)],
+            Self::WholeCollectionPermissions => &[((1, 38), 16), ((1, 39), 6)],
+            Self::RegexDotStar => &[((1, 40), 9), ((1, 41), 1)],
             _ => &[],
         }
     }

@@ -274,12 +274,14 @@ fn servers_that_are_too_old_are_refused_and_newer_ones_warned_about() {
     }
     let new = at("1.50.0");
     let ended = new.run("col backup Article").succeeds();
-    let warning = "warning: URL runs Weaviate 1.50.0; the newest tested version is 1.40\n";
+    let warning = "warning: URL runs Weaviate 1.50.0; the newest tested version is 1.41\n";
     assert!(
         named(&new, &ended.stderr).starts_with(warning),
         "{ended:#?}"
     );
     at("1.27.0").run("col backup Article").succeeds();
+    let ended = at("1.41.3").run("col backup Article").succeeds();
+    assert!(!ended.has("newest tested version"), "{ended:#?}");
 }
 
 #[test]

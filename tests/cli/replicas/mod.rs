@@ -370,6 +370,7 @@ fn writes_are_blocked_on_the_patch_releases_that_report_refused_batches() {
         ("1.38.9", Exit::Incompatible),
         ("1.38.10", Exit::Done),
         ("1.39.0", Exit::Incompatible),
+        ("1.39.1", Exit::Done),
     ] {
         let world = Cluster::new(Setup { version, ..USUAL }).world;
         world.run("col backup Article --block-writes").exits(code);

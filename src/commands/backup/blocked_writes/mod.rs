@@ -204,7 +204,7 @@ pub(super) async fn check_and_plan_write_block(
     }
     if !reports_refused_batches(version) {
         let message = format!(
-            "--block-writes needs Weaviate 1.40, or 1.38 from 1.38.10 on: {version} reports only \
+            "--block-writes needs Weaviate 1.38.10 or later, except 1.39.0: {version} reports only \
              the first object of a refused batch, so applications would lose the others"
         );
         return Err(Error::new(Kind::Incompatible, message)
