@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::count::counted;
-use crate::model::AccessRules;
+use crate::model::{AccessRules, METADATA_READER};
 
 /// The greatest number of hashes in a summary. If none of them is left, the others are taken to be gone, too.
 const MAX_HASHES: usize = 100;
@@ -14,7 +14,7 @@ const MAX_HASHES: usize = 100;
 /// The roles and users of a run without their names, so that a command without the encryption key can compare them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AccessSummary {
-    roles: u64,
+    pub roles: u64,
     pub users: u64,
     assignments: u64,
     /// Hashes of the roles and users, or of the assignments if there is nothing else.
@@ -40,6 +40,30 @@ impl AccessSummary {
         self.hashes.is_empty()
     }
 
+    /// True if the hashes are those of only some roles and users.
+    fn is_sample(&self) -> bool {
+        self.roles.saturating_add(self.users) > self.hashes.len() as u64
+    }
+
+    /// True if the summary may mislead, because a release up to 0.2.0 has counted the built-in [`METADATA_READER`].
+    pub fn may_count_built_in_role(&self) -> bool {
+        self.hashes.contains(&hash_of_built_in_role()) || self.is_sample() && self.roles == 1
+    }
+
+    /// True if the only role that the summary counts is the built-in [`METADATA_READER`].
+    pub fn counts_only_built_in_role(&self) -> bool {
+        self.roles == 1 && self.hashes.contains(&hash_of_built_in_role())
+    }
+
+    /// The summary without the built-in [`METADATA_READER`]. `None` if only assignments remain, whose hashes it lacks.
+    pub fn without_built_in_role(&self) -> Option<Self> {
+        let mut rest = self.clone();
+        if rest.hashes.remove(&hash_of_built_in_role()) {
+            rest.roles = rest.roles.saturating_sub(1);
+        }
+        (!rest.is_empty() || rest.assignments == 0).then_some(rest)
+    }
+
     /// True if a server with the `present` rules has lost all of the run's roles, or all of its users.
     pub fn has_vanished_from(&self, present: &AccessRules) -> bool {
         self.vanished_part(present).is_some()
@@ -56,8 +80,8 @@ impl AccessSummary {
             return Some("roles and users");
         }
         // If the hashes are only a sample, it may have no role, and only the number of roles can be compared.
-        let is_sample = self.roles.saturating_add(self.users) > MAX_HASHES as u64;
-        let is_saved = |role: &String| is_sample || self.hashes.contains(&short_hash("role", role));
+        let is_saved =
+            |role: &String| self.is_sample() || self.hashes.contains(&hash_of_role(role));
         if self.roles > 0 && !present.roles.keys().any(is_saved) {
             return Some("roles");
         }
@@ -76,9 +100,23 @@ impl fmt::Display for AccessSummary {
 }
 
 fn hashes_of_names(rules: &AccessRules) -> BTreeSet<String> {
-    let roles = rules.roles.keys().map(|it| short_hash("role", it));
+    let roles = rules.roles.keys().map(|it| hash_of_role(it));
     let users = rules.users.keys().map(|it| short_hash("user", it));
     roles.chain(users).collect()
+}
+
+/// The hash of a custom role. It differs from that of a built-in role with the same name.
+fn hash_of_role(name: &str) -> String {
+    let kind = if name == METADATA_READER {
+        "custom role"
+    } else {
+        "role"
+    };
+    short_hash(kind, name)
+}
+
+fn hash_of_built_in_role() -> String {
+    short_hash("role", METADATA_READER)
 }
 
 fn hashes_of_assignments(rules: &AccessRules) -> BTreeSet<String> {

@@ -10,6 +10,9 @@ use super::{CollectionName, matches_glob};
 /// The member of a permission's scope that holds a name or a pattern of collections.
 const COLLECTION: &str = "collection";
 
+/// A role that newer servers have built in. On older ones, a user can create a role of this name.
+pub(crate) const METADATA_READER: &str = "operator_metadata_reader";
+
 /// What a server's API manages. Built-in roles, and the users of its environment, appear only in assignments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AccessRules {
@@ -158,6 +161,16 @@ impl AccessRules {
             permissions.retain(|it| !is_nameless(it));
         }
         taken
+    }
+
+    /// Removes the built-in [`METADATA_READER`] and its assignments, which releases up to 0.2.0 have saved like a custom
+    /// role. A custom role of that name stays: it cannot have `read_backups`, which came with the built-in role.
+    pub fn remove_built_in_role(&mut self) {
+        let mut permissions = self.roles.get(METADATA_READER).into_iter().flatten();
+        if permissions.any(|it| it.action == "read_backups") {
+            self.roles.remove(METADATA_READER);
+            self.assignments.retain(|it| it.role != METADATA_READER);
+        }
     }
 
     /// Removes the permissions that name exactly this collection.

@@ -21,7 +21,9 @@ mod similar;
 pub(crate) mod tenant;
 mod time_to_live;
 
-pub(crate) use access::{AccessItem, AccessRules, Assignment, HolderKind, Permission, User};
+pub(crate) use access::{
+    AccessItem, AccessRules, Assignment, HolderKind, METADATA_READER, Permission, User,
+};
 pub(crate) use address::Address;
 pub(crate) use beacon::{Beacon, Renames};
 pub(crate) use filter::{Evaluation, Filter};

@@ -128,6 +128,33 @@ pub(in crate::commands) fn describe_unreadable_access(run: &RunRecord) -> String
     )
 }
 
+/// The run among `runs` whose roles may have vanished unnoticed before the run `last`. Releases up to 0.2.0 took a
+/// built-in role for a custom one, and so marked no run when only that role was left.
+pub(in crate::commands) fn run_with_overlooked_roles<'a>(
+    runs: &'a [RunRecord],
+    last: &RunRecord,
+    storage: &dyn Storage,
+) -> Option<&'a RunRecord> {
+    let has_no_roles = |run: &RunRecord| {
+        let summary = run.access.as_ref();
+        summary.is_some_and(AccessSummary::counts_only_built_in_role)
+    };
+    if !has_no_roles(last) {
+        return None;
+    }
+    let place = runs.iter().position(|it| it.id == last.id)?;
+    let earlier = runs[..place].iter().rfind(|run| {
+        run.cluster == last.cluster && has_restorable_access(run) && !has_no_roles(run)
+    })?;
+    let summary = stored::access_summary_of_run(earlier, storage)?;
+    (summary.roles > 0).then_some(earlier)
+}
+
+/// True if the run has saved roles and users, and an archive. Only an archive leads a restore to them.
+fn has_restorable_access(run: &RunRecord) -> bool {
+    run.has_attachments() && run.archives().next().is_some()
+}
+
 /// Compares the `present` roles and users, which the run `current` is about to save, with those of the earlier runs of
 /// its cluster. Marks the last run if all of its roles or users have vanished, and warns of each such run until they
 /// are back or the user accepts the loss.
@@ -139,13 +166,12 @@ pub(in crate::commands) fn mark_and_warn_lost_access(
 ) -> Result<()> {
     let Runs(mut runs) = Runs::read(session, storage, Some(&current.cluster))?;
     runs.retain(|it| it.id != current.id && it.has_attachments());
-    // Only an archive leads a restore to the roles and users of its run.
-    let last = runs
-        .iter()
-        .rposition(|run| run.collections.iter().any(|it| it.archive.is_some()));
-    for (place, run) in runs.iter().enumerate() {
+    let last = runs.iter().rfind(|it| has_restorable_access(it));
+    let overlooked = last.and_then(|it| run_with_overlooked_roles(&runs, it, storage));
+    for run in &runs {
         let is_marked = run.has_vanished_access();
-        if !is_marked && (Some(place) != last || run.is_access_settled()) {
+        let is_last = last.iter().chain(&overlooked).any(|it| it.id == run.id);
+        if !is_marked && (!is_last || run.is_access_settled()) {
             continue;
         }
         let saved = stored::access_summary_of_run(run, storage);

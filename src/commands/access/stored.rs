@@ -150,7 +150,13 @@ pub(in crate::commands) fn access_summary_of_run(
     storage: &dyn Storage,
 ) -> Option<AccessSummary> {
     let of_file = || Some(AccessSummary::of(&read_rules_of_run(run, storage).ok()?));
-    run.access.clone().or_else(of_file)
+    match &run.access {
+        Some(summary) if summary.may_count_built_in_role() => {
+            of_file().or_else(|| summary.without_built_in_role())
+        }
+        Some(summary) => Some(summary.clone()),
+        None => of_file(),
+    }
 }
 
 /// Reads the roles and users that `run` has stored, and decrypts them if necessary.
@@ -163,7 +169,9 @@ pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Resul
         Some(stored) => Some(keyring::decrypt_with_any_key(&stored).ok_or_else(locked)?),
         None => run.read_attachment(storage, FILE)?,
     };
-    parse_access_file(&bytes.unwrap_or_default(), &run.id)
+    let mut rules = parse_access_file(&bytes.unwrap_or_default(), &run.id)?;
+    rules.remove_built_in_role();
+    Ok(rules)
 }
 
 fn parse_access_file(bytes: &[u8], run: &str) -> Result<AccessRules> {

@@ -29,9 +29,12 @@ impl StatusContext<'_> {
 
         let storage = &*overview.stock.storage;
         let last = last_run_with_roles(self.choice);
-        let watched = self.choice.holdings.runs.iter().filter(|run| {
-            let is_last = last.is_some_and(|it| it.id == run.id) && !run.is_access_settled();
-            is_last || run.cluster == self.choice.server && run.has_vanished_access()
+        let runs = &self.choice.holdings.runs;
+        let overlooked = last.and_then(|it| losses::run_with_overlooked_roles(runs, it, storage));
+        let watched = runs.iter().filter(|run| {
+            let is_last = last.iter().chain(&overlooked).any(|it| it.id == run.id);
+            is_last && !run.is_access_settled()
+                || run.cluster == self.choice.server && run.has_vanished_access()
         });
         let saved = watched.map(|run| (run, stored::access_summary_of_run(run, storage)));
         let saved = Vec::from_iter(

@@ -6,9 +6,12 @@ use serde_json::{Value, json};
 
 use crate::sandbox::server::call::Call;
 use crate::sandbox::server::reply::{Answer, Reply};
+use crate::sandbox::server::settings::Settings;
 use crate::sandbox::store::access::{DatabaseUser, Rbac};
+use crate::weaviate::Capability;
 
-const BUILT_IN: [&str; 4] = ["admin", "read-only", "root", "viewer"];
+const ASSIGNABLE_BUILT_IN: [&str; 2] = ["admin", "viewer"];
+const METADATA_READER: &str = "operator_metadata_reader";
 
 /// Answers a request below `authz` or `users/db`.
 pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -> Answer {
@@ -21,14 +24,23 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
         };
     };
     let body: Value = serde_json::from_str(call.body).unwrap_or_default();
+    let settings: &Settings = &call.settings;
     match (method, parts) {
         ("GET", ["authz", "roles"]) => {
-            let names = rbac.roles.keys().map(String::as_str).chain(BUILT_IN);
+            let names = rbac
+                .roles
+                .keys()
+                .map(String::as_str)
+                .chain(built_in_roles(settings));
             let names: BTreeSet<&str> = names.collect();
-            Ok(Reply::ok(&names.iter().map(|it| role(rbac, it)).collect()))
+            Ok(Reply::ok(
+                &names.iter().map(|it| role(rbac, settings, it)).collect(),
+            ))
         }
-        (_, ["authz", "roles"]) => create_role(rbac, &body),
-        (_, ["authz", "roles", name]) if has_role(rbac, name) => Ok(Reply::ok(&role(rbac, name))),
+        (_, ["authz", "roles"]) => create_role(rbac, settings, &body),
+        (_, ["authz", "roles", name]) if has_role(rbac, settings, name) => {
+            Ok(Reply::ok(&role(rbac, settings, name)))
+        }
         (_, ["authz", "roles", name, "add-permissions"]) => {
             let permissions = rbac.roles.get_mut(*name).ok_or_else(Reply::not_found)?;
             add_permissions(permissions, &body);
@@ -52,7 +64,7 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
                 &roles(&rbac.group_roles, group).map(shown).collect(),
             ))
         }
-        (_, ["authz", kind, holder, "assign"]) => assign(rbac, kind, holder, &body),
+        (_, ["authz", kind, holder, "assign"]) => assign(rbac, settings, kind, holder, &body),
         (_, ["users", "db"]) => {
             let shown = rbac.users.iter().map(|(name, it)| user(rbac, name, it));
             Ok(Reply::ok(&shown.collect()))
@@ -67,14 +79,40 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
     }
 }
 
-fn has_role(rbac: &Rbac, name: &str) -> bool {
-    BUILT_IN.contains(&name) || rbac.roles.contains_key(name)
+fn built_in_roles(settings: &Settings) -> Vec<&'static str> {
+    let mut roles = vec!["admin", "read-only", "root", "viewer"];
+    if Capability::MetadataReaderRole.is_in(settings.version.as_str()) {
+        roles.push(METADATA_READER);
+    }
+    roles
 }
 
-/// The permissions of built-in roles are left out.
-fn role(rbac: &Rbac, name: &str) -> Value {
+fn has_role(rbac: &Rbac, settings: &Settings, name: &str) -> bool {
+    built_in_roles(settings).contains(&name) || rbac.roles.contains_key(name)
+}
+
+/// A role as the server lists it. The permissions of the built-in roles that cover every resource are left out.
+fn role(rbac: &Rbac, settings: &Settings, name: &str) -> Value {
+    if name == METADATA_READER && built_in_roles(settings).contains(&name) {
+        return json!({"name": name, "permissions": permissions_of_metadata_reader()});
+    }
     let permissions = rbac.roles.get(name).cloned().unwrap_or_default();
     json!({"name": name, "permissions": permissions})
+}
+
+fn permissions_of_metadata_reader() -> Value {
+    json!([
+        {"action": "read_collections", "collections": {"collection": "*"}},
+        {"action": "read_tenants", "tenants": {"collection": "*", "tenant": "*"}},
+        {"action": "read_nodes", "nodes": {"collection": "*", "verbosity": "verbose"}},
+        {"action": "read_cluster"},
+        {"action": "read_aliases", "aliases": {"alias": "*", "collection": "*"}},
+        {"action": "read_replicate", "replicate": {"collection": "*", "shard": "*"}},
+        {"action": "read_users", "users": {"users": "*"}},
+        {"action": "read_roles", "roles": {"role": "*", "scope": "all"}},
+        {"action": "read_groups", "groups": {"group": "*", "groupType": "oidc"}},
+        {"action": "read_backups", "backups": {"collection": "*"}},
+    ])
 }
 
 fn user(rbac: &Rbac, name: &str, user: &DatabaseUser) -> Value {
@@ -100,9 +138,13 @@ fn roles<'a>(all: &'a Assignments, holder: &'a str) -> impl Iterator<Item = &'a 
         .map(|(_, role)| role)
 }
 
-fn create_role(rbac: &mut Rbac, body: &Value) -> Answer {
+fn create_role(rbac: &mut Rbac, settings: &Settings, body: &Value) -> Answer {
     let name = body["name"].as_str().unwrap_or_default();
-    if has_role(rbac, name) {
+    if built_in_roles(settings).contains(&name) {
+        let message = format!("you cannot create role with the same name as built-in role {name}");
+        return Err(Reply::error(400, message));
+    }
+    if rbac.roles.contains_key(name) {
         let message = format!("role with name {name} already exists");
         return Err(Reply::error(409, message));
     }
@@ -131,10 +173,19 @@ fn add_permissions(permissions: &mut Vec<Value>, body: &Value) {
     }
 }
 
-fn assign(rbac: &mut Rbac, kind: &str, holder: &str, body: &Value) -> Answer {
+fn assign(rbac: &mut Rbac, settings: &Settings, kind: &str, holder: &str, body: &Value) -> Answer {
     let roles = body["roles"].as_array().into_iter().flatten();
     let roles: Vec<&str> = roles.filter_map(Value::as_str).collect();
-    let has_roles = roles.iter().all(|name| has_role(rbac, name));
+    let mut built_in = built_in_roles(settings).into_iter();
+    if let Some(role) = built_in.find(|it| roles.contains(it) && !ASSIGNABLE_BUILT_IN.contains(it))
+    {
+        let message = format!(
+            "assigning: modifying '{role}' role or changing its assignments is not allowed"
+        );
+        return Err(Reply::error(403, message));
+    }
+
+    let has_roles = roles.iter().all(|name| has_role(rbac, settings, name));
     let assignments = match kind {
         "groups" if has_roles => &mut rbac.group_roles,
         "groups" => return Err(Reply::not_found()),

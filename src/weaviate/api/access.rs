@@ -12,7 +12,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::model::{AccessRules, Assignment, HolderKind, Permission, User};
+use crate::model::{AccessRules, Assignment, HolderKind, METADATA_READER, Permission, User};
+use crate::weaviate::Capability;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::Reply;
 
@@ -20,8 +21,11 @@ use crate::weaviate::http::reply::Reply;
 const PERMISSION_PROBE_NAME: &str = "ELYSIACTL_no_such_name";
 /// The built-in roles that the API can assign.
 const ASSIGNABLE_BUILT_IN_ROLES: [&str; 2] = ["admin", "viewer"];
-/// The built-in roles that only the server's environment assigns.
+/// The built-in roles that only the server's environment assigns, on every version.
 const ROLES_ASSIGNED_BY_ENVIRONMENT: [&str; 2] = ["root", "read-only"];
+/// The words with which the server refuses to list the holders of a role that only its environment assigns. A root
+/// user gets the list.
+const ASSIGNED_BY_ENVIRONMENT: &str = "role or changing its assignments is not allowed";
 
 #[derive(Deserialize)]
 struct ListedRole {
@@ -65,12 +69,19 @@ impl Client {
             rules.users.insert(user.user_id, User { is_active });
         }
         for ListedRole { name, permissions } in roles {
-            if ROLES_ASSIGNED_BY_ENVIRONMENT.contains(&name.as_str()) {
+            if self.is_assigned_by_environment(&name) {
                 continue;
             }
-            rules
-                .assignments
-                .extend(self.role_assignments(&name, "user").await?);
+            match self.role_assignments(&name, "user").await {
+                // A later server has another such role.
+                Err(error)
+                    if error.reaction() == Reaction::Forbidden
+                        && error.message().contains(ASSIGNED_BY_ENVIRONMENT) =>
+                {
+                    continue;
+                }
+                users => rules.assignments.extend(users?),
+            }
             if has_groups {
                 let groups = self.role_assignments(&name, "group").await?;
                 rules.assignments.extend(groups);
@@ -80,6 +91,12 @@ impl Client {
             }
         }
         Ok(rules)
+    }
+
+    /// True for a known built-in role of this server that only its environment assigns.
+    fn is_assigned_by_environment(&self, role: &str) -> bool {
+        ROLES_ASSIGNED_BY_ENVIRONMENT.contains(&role)
+            || role == METADATA_READER && Capability::MetadataReaderRole.is_in(self.version())
     }
 
     /// Like [`Client::access_rules`], with the roles alone.
