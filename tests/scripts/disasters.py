@@ -126,7 +126,7 @@ class Site:
         for name, target in TARGETS.items():
             properties = [{"name": "title", "dataType": ["text"]}] + [{"name": "to", "dataType": [target]}] * bool(target)
             settings = {"multiTenancyConfig": {"enabled": name in TENANTS}, "replicationConfig": {"factor": self.options.nodes}}
-            self.must("POST", "schema", {"class": name, "properties": properties} | settings)
+            self.must("POST", "schema", {"class": name, "vectorizer": "none", "properties": properties} | settings)
             if name in TENANTS:
                 self.must("POST", f"schema/{name}/tenants", [{"name": tenant} for tenant in TENANTS[name]])
             objects = []

@@ -26,7 +26,7 @@ class Site:
         self.node, self.gateway = cluster.port(1), cluster.port(0)
 
     def fill(self, name, tenants):
-        must(self.node, "POST", "schema", {"class": name, "multiTenancyConfig": {"enabled": bool(tenants)}, "properties": [{"name": "number", "dataType": ["int"]}]})
+        must(self.node, "POST", "schema", {"class": name, "vectorizer": "none", "multiTenancyConfig": {"enabled": bool(tenants)}, "properties": [{"name": "number", "dataType": ["int"]}]})
         if tenants:
             must(self.node, "POST", f"schema/{name}/tenants", [{"name": it} for it in tenants])
         objects = [{"class": name, "id": str(uuid.UUID(int=at + 1)), "properties": {"number": at}, "vector": [1, at, at % 7]} for at in range(OBJECTS)]

@@ -93,6 +93,7 @@ class Site:
 
     def create(self, name, tenants="", refers_to=None, **more):
         properties = [{"name": "text", "dataType": ["text"]}, *([{"name": "to", "dataType": [refers_to]}] if refers_to else [])]
+        more = more or {"vectorizer": "none"}
         self.server.call("POST", "schema", {"class": name, "properties": properties, "multiTenancyConfig": {"enabled": bool(tenants)}, **more})
         if tenants:
             self.server.call("POST", f"schema/{name}/tenants", [{"name": it} for it in tenants])

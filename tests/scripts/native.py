@@ -67,7 +67,7 @@ with own_server(args, settings=settings), tempfile.TemporaryDirectory() as home:
     for name in NAMES:
         properties = [{"name": "text", "dataType": ["text"]}]
         tenancy = {"enabled": name == "Rented"}
-        server.call("POST", "schema", {"class": name, "properties": properties, "multiTenancyConfig": tenancy})
+        server.call("POST", "schema", {"class": name, "vectorizer": "none", "properties": properties, "multiTenancyConfig": tenancy})
     set_tenant("POST", "ACTIVE")
     write("Note", range(1, 200), "first")
     write("Rented", range(1, 20), "first", tenant="a")

@@ -74,7 +74,7 @@ class Node:
             self.must("DELETE", f"schema/{definition['class']}")
         for name in NAMES[:2]:
             properties = [{"name": "title", "dataType": ["text"]}]
-            self.must("POST", "schema", {"class": name, "properties": properties, "multiTenancyConfig": {"enabled": has_tenants}})
+            self.must("POST", "schema", {"class": name, "vectorizer": "none", "properties": properties, "multiTenancyConfig": {"enabled": has_tenants}})
             place = {"class": name}
             if has_tenants:
                 self.must("POST", f"schema/{name}/tenants", [{"name": "amber"}])

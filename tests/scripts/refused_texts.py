@@ -108,6 +108,8 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         server = Cluster(options.server, folder, options.port, background_repair=False)
         server.nodes, server.settings = (1,), {"ENABLE_MODULES": ",".join(MODULES), "COHERE_APIKEY": "stub"}
+        # Newer servers send their own key only to addresses that the operator has listed.
+        server.settings["MODULES_ALLOWED_BASE_URLS"] = f"http://127.0.0.1:{model.server_port}"
         with server:
             for module, address in MODULES.items():
                 config = {address: f"http://127.0.0.1:{model.server_port}", "vectorizeClassName": False}

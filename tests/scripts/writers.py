@@ -56,7 +56,7 @@ class Case:
         replicas = {"factor": len(self.cluster.nodes), "deletionStrategy": "TimeBasedResolution"}
         tenancy = dict.fromkeys(["enabled", "autoTenantCreation"], self.tenants != [""])
         properties = [{"name": "title", "dataType": ["text"]}, {"name": "next", "dataType": [name]}]
-        schema = {"class": name, "properties": properties, "replicationConfig": replicas, "multiTenancyConfig": tenancy}
+        schema = {"class": name, "vectorizer": "none", "properties": properties, "replicationConfig": replicas, "multiTenancyConfig": tenancy}
         must(self.node_port(), "POST", "schema", schema | {"shardingConfig": None if tenancy["enabled"] else {"desiredCount": 1}})
         self.load([whole(name, tenant, key_of(tenant, at), at + 1, None) for tenant in self.tenants for at in range(ANCHORS)])
 

@@ -32,13 +32,13 @@ class Scene:
             self.application.must("POST", "batch/objects", {"objects": objects[start : start + 1000]})
 
     def add_users(self, count):
-        self.application.must("POST", "schema", {"class": "User"})
+        self.application.must("POST", "schema", {"class": "User", "vectorizer": "none"})
         self.write([{"class": "User", "id": id_of("User", number)} for number in range(count)])
 
     def create(self, name, settings):
         properties = [{"name": "title", "dataType": ["text"]}, {"name": "views", "dataType": ["int"]}]
         properties.append({"name": "readers", "dataType": ["User"]})
-        self.application.must("POST", "schema", {"class": name, "properties": properties} | settings)
+        self.application.must("POST", "schema", {"class": name, "vectorizer": "none", "properties": properties} | settings)
         self.schemas[name] = settings
         if self.tenant_of(name):
             self.application.must("POST", f"schema/{name}/tenants", [{"name": TENANT}])

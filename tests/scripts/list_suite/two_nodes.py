@@ -17,7 +17,7 @@ def saved_documents(options, folder, count):
     """Yields the scene and an archive of `Doc`, whose documents refer to users of their tenant."""
     with new_scene(options, folder, users=0, nodes=2) as scene:
         scene.application.must("DELETE", "schema/User")
-        scene.application.must("POST", "schema", {"class": "User"} | SETTINGS)
+        scene.application.must("POST", "schema", {"class": "User", "vectorizer": "none"} | SETTINGS)
         scene.application.must("POST", "schema/User/tenants", [{"name": TENANT}])
         scene.write([{"class": "User", "id": id_of("User", number), "tenant": TENANT} for number in range(LENGTH)])
         scene.write_documents("Doc", [range(LENGTH)] * count, SETTINGS)

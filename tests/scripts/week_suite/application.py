@@ -53,7 +53,8 @@ class Application:
         }
         for name, settings in own_settings.items():
             replication = {"factor": factor, "asyncEnabled": factor > 1}
-            self.must("POST", "schema", {"class": name, "properties": [title], "replicationConfig": replication} | settings)
+            common = {"class": name, "vectorizer": "none", "properties": [title], "replicationConfig": replication}
+            self.must("POST", "schema", common | settings)
         self.must("POST", "schema/Customer/tenants", [{"name": ACTIVE}, {"name": INACTIVE}])
         self.wait_for_tenant("Customer", INACTIVE, "HOT")
         if self.version >= (1, 32):

@@ -75,7 +75,7 @@ def reference_targets(name):
 def create(application, name, suffix=""):
     """Creates an empty collection with a replica on each node."""
     settings, tenants = KINDS.get(name, ({}, [""]))
-    schema = {"class": name + suffix, "invertedIndexConfig": settings}
+    schema = {"class": name + suffix, "vectorizer": "none", "invertedIndexConfig": settings}
     schema["replicationConfig"] = {"factor": len(application.cluster.nodes)}
     schema |= {"multiTenancyConfig": {"enabled": True}} if tenants == TENANTS else {"shardingConfig": {"desiredCount": 1}}
     properties = properties_of(name)

@@ -82,7 +82,7 @@ def is_answered_wrongly(nodes, name, probe):
     properties = [{"name": field, "dataType": [kind]} for field, kind in types.items()]
     settings = {"invertedIndexConfig": {"indexPropertyLength": True}, "shardingConfig": {"desiredCount": 1}}
     settings["replicationConfig"] = {"factor": len(nodes)}
-    application.must("POST", "schema", {"class": name, "properties": properties} | settings)
+    application.must("POST", "schema", {"class": name, "vectorizer": "none", "properties": properties} | settings)
 
     own = {"class": name, "id": id_of(name, 0)}
     for method, content in probe.writes:
