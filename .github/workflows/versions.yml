@@ -1,4 +1,4 @@
-# Runs an ordinary week on the official image of each supported minor version, and four upgrades.
+# Runs an ordinary week on the official image of each supported minor version and on `latest`, five upgrades, and the probes.
 name: Versions
 
 on:
@@ -46,14 +46,18 @@ jobs:
           - 1.33.18
           - 1.34.20
           - 1.35.23
-          - 1.36.23
-          - 1.37.14
-          - 1.38.11
-          - 1.39.0
-          - 1.27.27 1.39.0
-          - 1.33.18 1.39.0
-          - 1.34.20 1.39.0
-          - 1.36.23 1.39.0
+          - 1.36.24
+          - 1.37.18
+          - 1.38.26
+          - 1.39.18
+          - 1.40.12
+          - 1.41.3
+          - latest
+          - 1.27.27 1.41.3
+          - 1.33.18 1.41.3
+          - 1.34.20 1.41.3
+          - 1.36.24 1.41.3
+          - 1.38.11 1.41.3
     steps:
       - uses: actions/checkout@v5
         with:
@@ -73,3 +77,26 @@ jobs:
           done
           chmod +x programs/*
           tests/scripts/week.py programs/elysiactl "${images[@]}" --test-programs programs
+
+  probes:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        # The columns of tests/scripts/probe_suite/answers.md. A newer version must answer as the last one.
+        version: [1.30.23, 1.38.11, 1.39.18, 1.40.12, 1.41.3, latest]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v8
+        with:
+          name: programs
+          path: programs
+      - env:
+          IMAGE: semitechnologies/weaviate:${{ matrix.version }}
+        run: |
+          docker pull --quiet "$IMAGE"
+          tests/scripts/probes.py programs/elysiactl "$IMAGE"
