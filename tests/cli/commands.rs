@@ -328,7 +328,7 @@ fn health_shows_version_nodes_and_readiness() {
     let world = World::with_objects(0);
     assert_eq!(
         named(&world, &world.run("health").succeeds().stdout),
-        "server        URL\naddress from  environment WEAVIATE_URL\nversion       1.40.0\n\
+        "server        URL\naddress from  environment WEAVIATE_URL\nversion       1.41.3\n\
          ready         yes\ngrpc          yes\nnode node1    HEALTHY\n"
     );
     let shown = world.run("health --transport auto").succeeds().stdout;

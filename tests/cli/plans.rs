@@ -34,7 +34,7 @@ fn the_dry_run_of_a_backup_prints_the_plan_and_changes_nothing() {
         plan(&world, "col backup Article -o vault --schema-only -z"),
         "back up collection `Article`\n  \
          exists              yes\n  \
-         server              URL (Weaviate 1.40.0)\n  \
+         server              URL (Weaviate 1.41.3)\n  \
          address from        environment WEAVIATE_URL\n  \
          type                schema-only\n  \
          output              vault\n  \
@@ -76,10 +76,10 @@ fn the_dry_run_of_a_restore_prints_the_plan_and_changes_nothing() {
         ),
         format!(
             "restore `{archive}` as collection `Copy`\n  \
-             server              URL (Weaviate 1.40.0)\n  \
+             server              URL (Weaviate 1.41.3)\n  \
              address from        flag --url\n  \
              exists              no\n  \
-             archive of          `Article`, Weaviate 1.40.0\n  \
+             archive of          `Article`, Weaviate 1.41.3\n  \
              type                full\n  \
              objects             1,250\n  \
              properties          6\n  \
@@ -114,7 +114,7 @@ fn the_dry_run_of_a_clear_prints_the_plan_with_the_method_and_changes_nothing() 
         plan(&world, "col clear Article"),
         "clear collection `Article`\n  \
          exists              yes\n  \
-         server              URL (Weaviate 1.40.0)\n  \
+         server              URL (Weaviate 1.41.3)\n  \
          address from        environment WEAVIATE_URL\n  \
          type                objects only; the schema is kept\n  \
          objects             1,250\n  \

@@ -31,7 +31,7 @@ fn the_full_name_confirms_the_plan() {
     let (plan, _) = shown.split_once(question).unwrap();
     for line in [
         "clear collection `Article`\n",
-        "  server              URL (Weaviate 1.40.0)\n",
+        "  server              URL (Weaviate 1.41.3)\n",
         "  address from        environment WEAVIATE_URL\n",
         "  objects             1,250\n",
         "  method              recreate\n",

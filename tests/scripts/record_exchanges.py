@@ -44,6 +44,8 @@ def no_access(send):
 
 def access(send):
     def without_built_in_permissions(roles):
+        # The server repeats the permissions of `operator_metadata_reader`.
+        roles = [it | {"permissions": list({json.dumps(one): one for one in it["permissions"]}.values())} for it in roles]
         return [it | {"permissions": []} if it["name"] in ("admin", "read-only", "root", "viewer") else it for it in roles]
 
     def with_key(note, path):

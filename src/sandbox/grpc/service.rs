@@ -42,10 +42,10 @@ impl Service {
         if path != HEALTH && method.filter(known).is_none() {
             return Err(unimplemented(path));
         }
-        self.check_call_mode(method)?;
         if path == HEALTH {
             return Ok(HealthReply { status: 1 }.encode_to_vec());
         }
+        self.check_call_mode(method)?;
         self.check_call_token(authorization)
             .map_err(|text| Status::unknown(format!("extract auth: {text}")))?;
         let reply = self.handle_call(method.unwrap_or_default(), message, exchange)?;

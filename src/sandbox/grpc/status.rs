@@ -7,13 +7,6 @@ use tonic::{Code, Status};
 use crate::sandbox::grpc::messages::calls::{Any, ErrorInfo, RichStatus};
 use crate::sandbox::server::reply::Reply;
 
-/// The reply after a handler panicked.
-pub(super) fn panicked() -> Status {
-    Status::unknown(
-        "panic occurred: runtime error: invalid memory address or nil pointer dereference",
-    )
-}
-
 /// The gRPC status for a refusal that REST would return as `reply`.
 pub(super) fn refusal(reply: &Reply) -> Status {
     let body: Value = serde_json::from_str(&reply.body).unwrap_or_default();

@@ -206,7 +206,7 @@ async fn apply(shared: &Shared, batches: &Batches) -> Results {
         results.add(named.collect(), batch::objects(&call, objects));
     }
     if !references.is_empty() {
-        let named = references.iter().map(batch::source_beacon);
+        let named = references.iter().map(batch::name_in_stream);
         let named = named.map(Named::Beacon).collect();
         results.add(named, batch::references(&call, references));
     }
@@ -222,33 +222,30 @@ impl Batches {
                 .iter()
                 .map(|object| object.uuid.clone())
                 .collect(),
-            beacons: self.references().iter().map(batch::source_beacon).collect(),
+            beacons: self
+                .references()
+                .iter()
+                .map(batch::name_in_stream)
+                .collect(),
         }
     }
 }
 
 impl Results {
-    /// Adds the outcome of a batch. If the whole batch failed, its objects are listed as errors and also as
-    /// successes.
+    /// Adds the outcome of a batch. If the whole batch failed, each of its objects is listed as an error.
     fn add(&mut self, named: Vec<Named>, outcome: Result<batch::Failures, Status>) {
-        let (failures, hides_failures) = match outcome {
-            Ok(failures) => (failures, true),
-            Err(status) => {
-                let text = status.message();
-                let all = (0..named.len()).map(|at| (at, text.to_owned()));
-                (all.collect(), false)
-            }
-        };
+        let failures = outcome.unwrap_or_else(|status| {
+            let all = (0..named.len()).map(|at| (at, status.message().to_owned()));
+            all.collect()
+        });
         let failed: BTreeMap<usize, String> = failures.into_iter().collect();
         for (at, named) in named.into_iter().enumerate() {
-            let error = failed.get(&at);
-            if let Some(error) = error {
+            if let Some(error) = failed.get(&at) {
                 self.errors.push(StreamError {
                     error: error.clone(),
-                    named: Some(named.clone()),
+                    named: Some(named),
                 });
-            }
-            if error.is_none() || !hides_failures {
+            } else {
                 self.successes.push(Success { named: Some(named) });
             }
         }

@@ -38,12 +38,8 @@ pub(in crate::sandbox) fn create(call: &Call<'_>) -> Answer {
             "invalid param 'objects': cannot be empty, need at least one object for batching";
         return Err(Reply::error(422, text));
     }
-    if objects
-        .iter()
-        .any(|object| object.text_of("class").is_empty())
-    {
-        // The real handler panics here, and nothing is stored.
-        return Ok(Reply::empty(200));
+    if objects.iter().any(|object| matches!(object, Json::Null)) {
+        return Err(Reply::panicked());
     }
     let mut data = call.store.write();
     check_limit(call, &data, objects.len())?;

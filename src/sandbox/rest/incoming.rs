@@ -150,6 +150,9 @@ impl<'v, 'a> Incoming<'v, 'a> {
         data: &mut Data,
         call: &Call<'_>,
     ) -> Result<Prepared, String> {
+        if self.class.is_empty() {
+            return Err("object has an empty class".to_owned());
+        }
         let properties = self.source.get("properties");
         autoschema::ensure(data, call, &self.class, properties)?;
         let class = data
@@ -266,15 +269,19 @@ impl<'v, 'a> Incoming<'v, 'a> {
     ) {
         out.push('{');
         self.extra(out, "additional");
-        write::member(out, "class");
-        write::string(out, &self.class);
-        out.push_str(&format!(",\"creationTimeUnix\":{}", self.time));
+        // An object without a class is refused before it gets its times.
+        let has_class = !self.class.is_empty();
+        if has_class {
+            write::member(out, "class");
+            write::string(out, &self.class);
+            out.push_str(&format!(",\"creationTimeUnix\":{}", self.time));
+        }
         write::member(out, "id");
         write::string(out, id_text);
-        out.push_str(&format!(
-            ",\"lastUpdateTimeUnix\":{},\"properties\":",
-            self.time
-        ));
+        if has_class {
+            out.push_str(&format!(",\"lastUpdateTimeUnix\":{}", self.time));
+        }
+        out.push_str(",\"properties\":");
         match (prepared, self.source.get("properties")) {
             (Some((echo, _)), _) => out.push_str(echo),
             (None, Some(properties)) => write::raw(out, properties),

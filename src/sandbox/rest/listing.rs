@@ -60,8 +60,7 @@ pub(in crate::sandbox) fn list(call: &Call<'_>) -> Answer {
                 "{\"deprecations\":[],\"objects\":[]}".to_owned(),
             ));
         }
-        // The real handler panics here.
-        Some(limit) if limit < 0 => return Ok(Reply::empty(200)),
+        Some(limit) if limit < 0 => return Err(Reply::panicked()),
         _ => {}
     }
     if !class.is_empty() && call.store.read().class(class).is_none() {

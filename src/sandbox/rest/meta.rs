@@ -10,12 +10,15 @@ use crate::sandbox::store::memory::capitalised;
 use crate::sandbox::store::shards::Shard;
 use crate::weaviate::Capability;
 
+const EDITIONS: &str = "https://docs.weaviate.io/deploy/enterprise";
+
 /// The links under `/v1`.
 pub(in crate::sandbox) fn links() -> Answer {
     let manual = "https://docs.weaviate.io/weaviate/api/rest#tag";
     let link = |href: &str, name: &str, tag: &str| json!({"documentationHref": format!("{manual}/{tag}"), "href": href, "name": name});
     Ok(Reply::ok(&json!({"links": [
         {"href": "/v1/meta", "name": "Meta information about this instance/cluster"},
+        {"documentationHref": EDITIONS, "href": "/v1/meta", "name": "Edition and license state of this instance (part of /v1/meta)"},
         link("/v1/schema", "view complete schema", "schema"),
         link("/v1/schema{/:className}", "CRUD schema", "schema"),
         link("/v1/objects{/:id}", "CRUD objects", "objects"),
@@ -44,6 +47,7 @@ pub(in crate::sandbox) fn meta(call: &Call<'_>, host: &str) -> Answer {
         .collect();
     Ok(Reply::ok(&json!({
         "grpcMaxMessageSize": call.settings.grpc_max_message_size, "hostname": format!("http://{host}"),
+        "license": {"documentationHref": EDITIONS, "edition": "community"},
         "modules": modules, "version": call.settings.version,
     })))
 }

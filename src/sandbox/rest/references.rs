@@ -356,16 +356,15 @@ fn check_batch_target(
     target: &Target,
     tenant: &str,
 ) -> Result<(), String> {
-    let known = target
+    let unknown = target
         .class
         .as_ref()
-        .is_none_or(|class| data.class(class).is_some());
+        .filter(|class| data.class(class).is_none());
     let class = data
         .class_mut(&link.class)
         .ok_or_else(|| no_class("source", &link.class))?;
-    if !known {
-        // The real server names the source class here.
-        return Err(no_class("target", &link.class));
+    if let Some(name) = unknown {
+        return Err(no_class("target", name));
     }
 
     let with_tenants = class.has_tenants();

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::sandbox::schema::Purpose;
 use crate::sandbox::schema::definition;
 use crate::sandbox::schema::property;
+use crate::sandbox::schema::vector_config::asks_for_unnamed_vector;
 use crate::sandbox::server::call::{Call, Shape};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::class::{Activity, Class};
@@ -109,7 +110,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>, name: &str) -> Answer {
 }
 
 pub(in crate::sandbox) fn update(call: &Call<'_>, name: &str) -> Answer {
-    let sent = class_body(call)?;
+    let mut sent = class_body(call)?;
     let mut data = call.store.write();
     let name = capitalised(name);
     let old = data
@@ -122,6 +123,20 @@ pub(in crate::sandbox) fn update(call: &Call<'_>, name: &str) -> Answer {
         let text =
             format!("class name is immutable: attempted change from \"{name}\" to \"{given}\"");
         return Err(Reply::schema_error(text));
+    }
+    let has_unnamed = asks_for_unnamed_vector(&old);
+    let has_named = [&old, &sent]
+        .iter()
+        .any(|it| it["vectorConfig"].is_object());
+    if !has_named && !has_unnamed && asks_for_unnamed_vector(&sent) {
+        return Err(Reply::schema_error(format!(
+            "validation: collection \"{name}\" has no vector index: a class-level vectorizer or \
+             vector index cannot be added through an update, add a named vector instead"
+        )));
+    }
+    if !has_named && has_unnamed && !asks_for_unnamed_vector(&sent) {
+        // The unnamed vector stays, with its defaults.
+        sent["vectorizer"] = "none".into();
     }
     let new = definition::define(&sent, &data, call.settings, Purpose::Update)?;
     check_update(&old, &new)?;
@@ -283,30 +298,26 @@ pub(in crate::sandbox) fn shards(call: &Call<'_>, name: &str) -> Answer {
                 return json!({"name": shard.name, "per_node_status": {}, "vectorQueueSize": 0});
             }
             let queued = class.queue_length(&shard.name);
-            let status = shard.status(queued);
-            match class
-                .partitions
-                .get(&shard.name)
-                .map(|partition| partition.activity)
-            {
-                Some(Activity::Cold | Activity::Frozen) => {
-                    json!({"name": shard.name, "vectorQueueSize": 0})
-                }
-                _ => {
-                    let mut shown =
-                        json!({"name": shard.name, "status": status, "vectorQueueSize": 0});
-                    if call.settings.has(Capability::ReplicaStatus) {
-                        let nodes = data.nodes.up().take(if class.is_replicated() {
-                            usize::MAX
-                        } else {
-                            1
-                        });
-                        shown["per_node_status"] =
-                            nodes.map(|node| (format!("node{node}"), status)).collect();
-                    }
-                    shown
-                }
+            let partition = class.partitions.get(&shard.name);
+            let is_inactive = partition.is_some_and(|it| it.activity != Activity::Hot);
+            let names_nodes = call.settings.has(Capability::ReplicaStatus);
+            if is_inactive && !names_nodes {
+                return json!({"name": shard.name, "vectorQueueSize": 0});
             }
+
+            let status = if is_inactive {
+                "UNAVAILABLE"
+            } else {
+                shard.status(queued)
+            };
+            let mut shown = json!({"name": shard.name, "status": status, "vectorQueueSize": 0});
+            if names_nodes {
+                let replicas = if class.is_replicated() { usize::MAX } else { 1 };
+                let nodes = data.nodes.up().take(replicas);
+                shown["per_node_status"] =
+                    nodes.map(|node| (format!("node{node}"), status)).collect();
+            }
+            shown
         })
         .collect();
     Ok(Reply::ok(&Value::Array(listed)))

@@ -6,6 +6,7 @@ use crate::sandbox::schema::Purpose;
 use crate::sandbox::schema::property;
 use crate::sandbox::server::reply::Reply;
 use crate::sandbox::server::settings::Settings;
+use crate::weaviate::Capability;
 
 const DISTANCES: [&str; 5] = ["cosine", "dot", "l2-squared", "manhattan", "hamming"];
 
@@ -33,9 +34,7 @@ pub(in crate::sandbox) fn define(
     let entries = sent["vectorConfig"]
         .as_object()
         .filter(|entries| !entries.is_empty());
-    let has_own = ["vectorizer", "vectorIndexType", "vectorIndexConfig"]
-        .iter()
-        .any(|name| !sent[*name].is_null());
+    let has_own = asks_for_unnamed_vector(sent);
     if purpose == Purpose::Creation && entries.is_some() && has_own {
         let text =
             "creating a class with both a class level vector index and named vectors is forbidden";
@@ -48,7 +47,7 @@ pub(in crate::sandbox) fn define(
             |(name, _)| dropped_index(name),
         ));
     }
-    if entries.is_none() || has_own {
+    if has_own || entries.is_none() && !settings.has(Capability::VectorlessCollections) {
         legacy_vector(out, sent, settings)?;
     }
     if let Some(entries) = entries {
@@ -61,15 +60,27 @@ pub(in crate::sandbox) fn define(
     Ok(())
 }
 
+/// True if a class has a setting of the unnamed vector.
+pub(in crate::sandbox) fn asks_for_unnamed_vector(sent: &Value) -> bool {
+    ["vectorizer", "vectorIndexType", "vectorIndexConfig"]
+        .iter()
+        .any(|name| !sent[*name].is_null() && sent[*name] != "")
+}
+
 fn legacy_vector(
     out: &mut Map<String, Value>,
     sent: &Value,
     settings: &Settings,
 ) -> Result<(), Reply> {
+    let default = if settings.has(Capability::VectorlessCollections) {
+        None
+    } else {
+        settings.default_vectorizer.as_deref()
+    };
     let vectorizer = sent["vectorizer"]
         .as_str()
         .filter(|name| !name.is_empty())
-        .or(settings.default_vectorizer.as_deref())
+        .or(default)
         .unwrap_or("none");
     if !is_present(vectorizer, settings) {
         return Err(Reply::schema_error(no_module(vectorizer)));
@@ -186,8 +197,10 @@ fn index_config(kind: &str, sent: &Value, settings: &Settings) -> Result<Value, 
         "hfresh" => hfresh(),
         _ => hnsw(),
     };
-    // The recorded versions lack centred RQ, so its settings appear only if they are asked for.
-    if kind == "hnsw" && sent["rq"]["centering"] == true {
+    if settings.has(Capability::AutomaticRescoring) {
+        add_rescoring_defaults(&mut config, kind);
+    } else if kind == "hnsw" && sent["rq"]["centering"] == true {
+        // Only some older releases have centred RQ, so its settings appear only if they are asked for.
         config["rq"]["centering"] = true.into();
         config["rq"]["trainingLimit"] = 10_000.into();
     }
@@ -199,8 +212,38 @@ fn index_config(kind: &str, sent: &Value, settings: &Settings) -> Result<Value, 
         );
         return Err(Reply::schema_error(text));
     }
+    if config["filterStrategy"] == "pathseer" && !settings.has(Capability::PathSeer) {
+        let text = "invalid hnsw config: filterStrategy must be either 'sweeping' or 'acorn'";
+        return Err(Reply::schema_error(text));
+    }
+    if config["rq"]["enabled"] == true
+        && ["manhattan", "hamming"].contains(&distance)
+        && settings.has(Capability::RqDistanceCheck)
+    {
+        let text =
+            format!("RQ does not support distance \"{distance}\", use cosine, dot or l2-squared");
+        return Err(Reply::schema_error(text));
+    }
     quantize(&mut config, settings);
     Ok(config)
+}
+
+/// Adds the settings that the quantizers of an index of this type have from 1.41 on.
+fn add_rescoring_defaults(config: &mut Value, kind: &str) {
+    if kind == "hfresh" {
+        config["rq"]["rescoreFactor"] = 0.into();
+        config["rq"]["centering"] = false.into();
+        config["rq"]["trainingLimit"] = 0.into();
+        return;
+    }
+    for quantizer in ["pq", "bq", "sq", "rq"] {
+        config[quantizer]["rescoreLimit"] = (-1).into();
+        config[quantizer]["rescoreFactor"] = (-1).into();
+    }
+    if kind == "hnsw" {
+        config["rq"]["centering"] = false.into();
+        config["rq"]["trainingLimit"] = 10_000.into();
+    }
 }
 
 /// Applies the configured default quantization, unless the definition selects one or disables it.

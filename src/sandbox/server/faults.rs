@@ -64,7 +64,7 @@ pub enum Fault {
         /// The page.
         body: String,
     },
-    /// Status 200 without a body, and the request takes no effect. The real server does this when a handler panics.
+    /// Status 200 without a body, and the request takes no effect. An older server does this when a handler panics.
     /// Over gRPC there is no status either.
     EmptyBefore,
     /// The request takes effect, and the reply is status 200 without a body. Over gRPC there is no status either.

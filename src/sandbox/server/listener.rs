@@ -102,6 +102,7 @@ impl Sandbox {
         let calls = PortListener::open(settings.grpc_port, Arc::clone(&ports[1]), None).await?;
         let address = axum::serve::Listener::local_addr(&rest)?;
         let grpc_address = axum::serve::Listener::local_addr(&calls)?;
+        store.write().version = Some(settings.version.clone());
         let service = Service {
             store,
             settings,

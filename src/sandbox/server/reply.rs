@@ -19,7 +19,7 @@ pub(in crate::sandbox) struct Reply {
 pub(in crate::sandbox) type Answer = Result<Reply, Reply>;
 
 impl Reply {
-    /// A reply without body and content type. With status 200, it is the server's reply after a handler panicked.
+    /// A reply without body and content type.
     pub(in crate::sandbox) fn empty(status: u16) -> Reply {
         Reply {
             status,
@@ -27,6 +27,11 @@ impl Reply {
             header: None,
             body: String::new(),
         }
+    }
+
+    /// The server's reply after a handler panicked.
+    pub(in crate::sandbox) fn panicked() -> Reply {
+        Reply::error(500, "internal server error; details are in the server log")
     }
 
     /// Like `empty`, with a content type.

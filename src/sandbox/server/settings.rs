@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::weaviate::{Capability, version_numbers};
+use crate::weaviate::Capability;
 
 /// The requests that the server accepts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,6 +61,7 @@ pub struct Settings {
     /// The vectorizers that classes may use. They compute nothing.
     pub modules: Vec<String>,
     /// The vectorizer of classes that name none, like `DEFAULT_VECTORIZER_MODULE`. It must be one of the modules.
+    /// From 1.40 on, a server ignores it.
     pub default_vectorizer: Option<String>,
     /// True if the index of a named vector can be dropped.
     pub drop_vector_index: bool,
@@ -80,7 +81,7 @@ pub struct Settings {
 impl Settings {
     /// True if a server of this version can do that.
     pub(in crate::sandbox) fn has(&self, capability: Capability) -> bool {
-        capability.is_in(version_numbers(&self.version))
+        capability.is_in(self.version.as_str())
     }
 }
 
@@ -103,10 +104,10 @@ impl Default for Settings {
             mode: Mode::ReadWrite,
             modules: Vec::new(),
             default_vectorizer: None,
-            drop_vector_index: false,
+            drop_vector_index: true,
             ttl_schedule: false,
             graphql: true,
-            version: "1.40.0".to_owned(),
+            version: "1.41.3".to_owned(),
             grpc_max_message_size: 104_858_000,
             idle_timeout: Some(Duration::from_secs(10)),
         }

@@ -29,6 +29,8 @@ pub(in crate::sandbox) struct Data {
     pub(in crate::sandbox) indexed_per_poll: Option<usize>,
     /// True if a damaged shard leaves the other shards of its class intact.
     pub(in crate::sandbox) loads_lazily: bool,
+    /// The version of the last sandbox that was started over the data.
+    pub(in crate::sandbox) version: Option<String>,
     /// How far the server's clock is ahead of this machine's, in milliseconds.
     clock_ahead: i64,
 }

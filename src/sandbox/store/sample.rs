@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use crate::sandbox::schema::Purpose;
 use crate::sandbox::schema::definition;
+use crate::sandbox::schema::vector_config::asks_for_unnamed_vector;
 use crate::sandbox::server::settings::Settings;
 use crate::sandbox::server::write;
 use crate::sandbox::store::class::{Activity, Class};
@@ -71,12 +72,11 @@ impl Store {
         }
     }
 
-    /// Creates a collection from a definition in a request, with all defaults. The error is the server's reply.
+    /// Creates a collection from a definition in a request, with all defaults. A definition that configures no vector
+    /// gets an unnamed one in every version. The error is the server's reply.
     pub fn create(&self, definition: &Value) -> Result<(), String> {
         let mut data = self.write();
-        let defined =
-            definition::define(definition, &data, &Settings::default(), Purpose::Creation);
-        let defined = defined.map_err(|refusal| refusal.body)?;
+        let defined = with_defaults(definition, &data)?;
         let name = defined["class"].as_str().unwrap_or_default().to_owned();
         if data.classes.contains_key(&name) {
             return Err(format!("class name {name} already exists"));
@@ -120,9 +120,21 @@ impl Store {
     }
 }
 
+/// The definition with a vector, and with the defaults of the version that serves the data.
+fn with_defaults(definition: &Value, data: &Data) -> Result<Value, String> {
+    let mut settings = Settings::default();
+    if let Some(version) = &data.version {
+        settings.version.clone_from(version);
+    }
+    let mut sent = definition.clone();
+    if sent.is_object() && sent["vectorConfig"].is_null() && !asks_for_unnamed_vector(&sent) {
+        sent["vectorizer"] = "none".into();
+    }
+    definition::define(&sent, data, &settings, Purpose::Creation).map_err(|refusal| refusal.body)
+}
+
 fn create(data: &mut Data, definition: Value) -> Option<()> {
-    let defined =
-        definition::define(&definition, data, &Settings::default(), Purpose::Creation).ok()?;
+    let defined = with_defaults(&definition, data).ok()?;
     let name = defined["class"].as_str()?.to_owned();
     data.classes
         .insert(name.clone(), Class::new(&name, defined));

@@ -38,6 +38,12 @@ impl Vectors {
         if class.has_legacy_vector() {
             self.default_to_legacy(&configured);
         } else if let Some(vector) = self.legacy.take() {
+            if configured.is_empty() {
+                return Err(format!(
+                    "collection {} is configured without a vector index, but received a vector",
+                    class.name
+                ));
+            }
             let [only] = configured.as_slice() else {
                 return Err(format!(
                     "collection {} configuration does not have single vector index",

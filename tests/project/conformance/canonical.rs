@@ -37,7 +37,8 @@ Vectors: name 1 string; index 2 uint64; vector_bytes 3 bytes; type 4 VectorType
 BatchObjectsReply: took 1 float; errors 2 rep BatchError
 BatchReferencesReply: took 1 float; errors 2 rep BatchError
 BatchError: index 1 int32; error 2 string
-BatchDeleteReply: took 1 float; failed 2 int64; matches 3 int64; successful 4 int64; objects 5 rep BatchDeleteObject
+BatchDeleteReply: took 1 float; failed 2 int64; matches 3 int64; successful 4 int64; objects 5 rep BatchDeleteObject; \
+    limit 6 opt int64
 BatchDeleteObject: uuid 1 bytes; successful 2 bool; error 3 opt string
 TenantsGetReply: took 1 float; tenants 2 rep Tenant
 Tenant: name 1 string; activity_status 2 TenantActivityStatus

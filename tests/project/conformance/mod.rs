@@ -28,7 +28,7 @@ use serde_json::Value;
 use session::{Outcome, parts, replay, replay_over};
 
 /// The minimum number of replayed exchanges; with fewer, this test fails.
-const REPLAYED: usize = 1392;
+const REPLAYED: usize = 1398;
 
 #[test]
 #[ignore = "thorough"]
@@ -143,7 +143,7 @@ fn the_sandbox_answers_like_a_server_with_a_damaged_shard() {
     }
 }
 
-/// `tests/scripts/record_exchanges.py` has recorded these on Weaviate 1.40.
+/// `tests/scripts/record_exchanges.py` has recorded these on Weaviate 1.41.3.
 #[test]
 fn the_sandbox_knows_roles_users_and_vector_searches() {
     let with_roles = Store::new();

@@ -85,10 +85,7 @@ fn present<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Option<Box<Raw
 
 /// The sandbox settings for these environment variables; an unknown variable fails the test.
 pub fn settings(environments: &[&Value]) -> Settings {
-    let mut settings = Settings {
-        version: "1.40.0-dev".to_owned(),
-        ..Settings::default()
-    };
+    let mut settings = Settings::default();
     let lines = environments
         .iter()
         .flat_map(|list| list.as_array().expect("a list of variables"));
@@ -101,9 +98,6 @@ pub fn settings(environments: &[&Value]) -> Settings {
             "QUERY_MAXIMUM_RESULTS" => settings.query_maximum_results = number(),
             "QUERY_DEFAULTS_LIMIT" => settings.query_defaults_limit = number(),
             "GRPC_MAX_MESSAGE_SIZE" => settings.grpc_max_message_size = number() as u64,
-            "ENABLE_EXPERIMENTAL_ALTER_SCHEMA_DROP_VECTOR_INDEX_ENDPOINT" => {
-                settings.drop_vector_index = true
-            }
             "DISABLE_GRAPHQL" => settings.graphql = value != "true",
             "OBJECTS_TTL_DELETE_SCHEDULE" => settings.ttl_schedule = true,
             "ALLOWED_VECTOR_INDEX_TYPES" => {

@@ -123,14 +123,14 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
 #[test]
 #[ignore = "thorough"]
 fn the_routine_in_a_folder_has_no_warning() {
-    assert_routine_warns_only(&[], "FOLDER", "1.40.0", 1);
+    assert_routine_warns_only(&[], "FOLDER", "1.41.3", 1);
 }
 
 #[test]
 #[ignore = "thorough"]
 fn the_routine_in_a_bucket_warns_only_that_cron_lacks_the_credentials() {
     let expected = ["cron has none of this shell's variables"];
-    assert_routine_warns_only(&expected, &format!("s3://{BUCKET}/weaviate"), "1.40.0", 1);
+    assert_routine_warns_only(&expected, &format!("s3://{BUCKET}/weaviate"), "1.41.3", 1);
 }
 
 /// An old cluster needs the addresses of its nodes. The spare one has none, and so compares its replicas slowly.

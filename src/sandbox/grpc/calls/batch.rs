@@ -2,14 +2,16 @@
 
 use std::borrow::Cow;
 
+use md5::{Digest as _, Md5};
 use tonic::Status;
+use uuid::Uuid;
 
-use crate::sandbox::grpc::calls::incoming::{Sent, Unread};
+use crate::sandbox::grpc::calls::incoming::Sent;
 use crate::sandbox::grpc::messages::calls::{BatchError, BatchReference, BatchReply};
 use crate::sandbox::grpc::messages::objects::BatchObject;
-use crate::sandbox::grpc::status::{panicked, refusal};
+use crate::sandbox::grpc::status::refusal;
 use crate::sandbox::rest::batch;
-use crate::sandbox::rest::incoming::{Incoming, Prepared};
+use crate::sandbox::rest::incoming::Incoming;
 use crate::sandbox::rest::references;
 use crate::sandbox::server::call::Call;
 use crate::sandbox::server::faults::ObjectFault;
@@ -31,8 +33,7 @@ pub(in crate::sandbox::grpc) fn objects(
     for (at, object) in objects.iter().enumerate() {
         match Sent::read(object, &data) {
             Ok(sent) => read.push((at, object, sent)),
-            Err(Unread::Refused(text)) => failures.push((at, text)),
-            Err(Unread::Panic) => return Err(panicked()),
+            Err(text) => failures.push((at, text)),
         }
     }
     if read.is_empty() {
@@ -45,10 +46,10 @@ pub(in crate::sandbox::grpc) fn objects(
         .map(|(at, object, sent)| {
             let incoming = incoming(object, sent, &data, time);
             let prepared = incoming.prepare(&mut data, call);
-            (*at, sent, incoming, prepared)
+            (*at, incoming, prepared)
         })
         .collect();
-    let ids = checked.iter().map(|(_, _, incoming, _)| incoming.id);
+    let ids = checked.iter().map(|(_, incoming, _)| incoming.id);
     if call.faults.panics(ids) {
         let failed = checked
             .iter()
@@ -56,8 +57,8 @@ pub(in crate::sandbox::grpc) fn objects(
         failures.extend(failed);
         return Ok(failures);
     }
-    for (at, sent, incoming, prepared) in checked {
-        let outcome = store(call, &mut data, sent, &incoming, prepared);
+    for (at, incoming, prepared) in checked {
+        let outcome = prepared.and_then(|it| batch::store(call, &mut data, &incoming, it));
         failures.extend(outcome.err().map(|text| (at, text)));
     }
     Ok(failures)
@@ -91,17 +92,6 @@ fn incoming<'v, 'm>(
     }
 }
 
-fn store(
-    call: &Call<'_>,
-    data: &mut Data,
-    sent: &Sent<'_>,
-    incoming: &Incoming<'_, '_>,
-    prepared: Result<Prepared, String>,
-) -> Result<(), String> {
-    batch::store(call, data, incoming, prepared?)?;
-    sent.complaint.clone().map_or(Ok(()), Err)
-}
-
 /// Adds references.
 pub(in crate::sandbox::grpc) fn references(
     call: &Call<'_>,
@@ -121,8 +111,23 @@ pub(in crate::sandbox::grpc) fn references(
     Ok(outcomes.flatten().collect())
 }
 
+/// The name of a reference in the replies of a stream: a UUID of version 3 of all its members.
+pub(in crate::sandbox::grpc) fn name_in_stream(reference: &BatchReference) -> String {
+    let members = [
+        reference.name.as_str(),
+        &reference.from_collection,
+        &reference.from_uuid,
+        reference.to_collection.as_deref().unwrap_or_default(),
+        &reference.to_uuid,
+        &reference.tenant,
+    ];
+    let digest = Md5::new_with_prefix(Uuid::nil()).chain_update(members.concat());
+    let id = uuid::Builder::from_md5_bytes(digest.finalize().into());
+    id.into_uuid().to_string()
+}
+
 /// The beacon of the source of a reference.
-pub(in crate::sandbox::grpc) fn source_beacon(reference: &BatchReference) -> String {
+fn source_beacon(reference: &BatchReference) -> String {
     let class = &reference.from_collection;
     let id = &reference.from_uuid;
     format!("weaviate://localhost/{class}/{id}/{}", reference.name)

@@ -18,44 +18,25 @@ use crate::sandbox::value::json::Json;
 use crate::sandbox::value::values::unknown_property;
 use crate::sandbox::value::vectors::Vectors;
 
-/// Why an object cannot be converted.
-pub(in crate::sandbox::grpc) enum Unread {
-    /// The handler panics: the whole call fails and stores nothing.
-    Panic,
-    /// The object is refused with this text.
-    Refused(String),
-}
-
-impl From<String> for Unread {
-    fn from(text: String) -> Unread {
-        Unread::Refused(text)
-    }
-}
-
 /// A converted object.
 pub(in crate::sandbox::grpc) struct Sent<'m> {
     pub(in crate::sandbox::grpc) id: Uuid,
     /// The object in the form of a REST body, with the properties in one member.
     pub(in crate::sandbox::grpc) source: Json<'m>,
     pub(in crate::sandbox::grpc) vectors: Vectors,
-    /// The error text for an invalid vector. The object is stored without it and still reported as an error.
-    pub(in crate::sandbox::grpc) complaint: Option<String>,
 }
 
 type Members<'m> = Vec<(Cow<'m, str>, Json<'m>)>;
 
 impl<'m> Sent<'m> {
+    /// Converts an object. The error is the server's text.
     pub(in crate::sandbox::grpc) fn read(
         object: &'m BatchObject,
         data: &Data,
-    ) -> Result<Sent<'m>, Unread> {
-        if object.collection.is_empty() {
-            return Err(Unread::Panic);
-        }
+    ) -> Result<Sent<'m>, String> {
         let class = data.resolve(&object.collection);
         let mut members = Vec::new();
         if let Some(fields) = &object.properties {
-            check_values(&fields.objects)?;
             add_fields(&mut members, fields)?;
         }
         let id = Uuid::try_parse(&object.uuid).map_err(|_| malformed(&object.uuid))?;
@@ -63,31 +44,20 @@ impl<'m> Sent<'m> {
             let alias = capitalised(&object.collection);
             let text =
                 format!("alias \"{alias}\" points to collection \"{class}\" which does not exist");
-            return Err(Unread::Refused(text));
+            return Err(text);
         }
         if let Some(fields) = &object.properties {
             add_references(&mut members, fields, data.classes.get(&class))?;
         }
-        let (vectors, complaint) = vectors(object);
         Ok(Sent {
             id,
             source: Json::Object(vec![("properties".into(), Json::Object(members))]),
-            vectors,
-            complaint,
+            vectors: vectors(object)?,
         })
     }
 }
 
-/// An object property without a value makes the handler panic, even if there are other errors.
-fn check_values(objects: &[ObjectField]) -> Result<(), Unread> {
-    if objects.iter().any(|object| object.value.is_none()) {
-        Err(Unread::Panic)
-    } else {
-        Ok(())
-    }
-}
-
-fn add_fields<'m>(members: &mut Members<'m>, fields: &'m ObjectFields) -> Result<(), Unread> {
+fn add_fields<'m>(members: &mut Members<'m>, fields: &'m ObjectFields) -> Result<(), String> {
     add_plain(members, fields.plain.as_ref());
     add_arrays(
         members,
@@ -97,13 +67,13 @@ fn add_fields<'m>(members: &mut Members<'m>, fields: &'m ObjectFields) -> Result
             &fields.texts,
             &fields.booleans,
         ),
-    );
+    )?;
     add_objects(members, &fields.objects, &fields.object_arrays)?;
     add_empty(members, &fields.empty_lists);
     Ok(())
 }
 
-fn nested(fields: &NestedFields) -> Result<Json<'_>, Unread> {
+fn nested(fields: &NestedFields) -> Result<Json<'_>, String> {
     let mut members = Vec::new();
     add_plain(&mut members, fields.plain.as_ref());
     add_arrays(
@@ -114,7 +84,7 @@ fn nested(fields: &NestedFields) -> Result<Json<'_>, Unread> {
             &fields.texts,
             &fields.booleans,
         ),
-    );
+    )?;
     add_objects(&mut members, &fields.objects, &fields.object_arrays)?;
     add_empty(&mut members, &fields.empty_lists);
     Ok(Json::Object(members))
@@ -148,8 +118,18 @@ type Arrays<'m> = (
     &'m [BooleanArray],
 );
 
-fn add_arrays<'m>(members: &mut Members<'m>, (numbers, ints, texts, booleans): Arrays<'m>) {
+fn add_arrays<'m>(
+    members: &mut Members<'m>,
+    (numbers, ints, texts, booleans): Arrays<'m>,
+) -> Result<(), String> {
     for array in numbers {
+        let length = array.values_bytes.len();
+        if !length.is_multiple_of(8) {
+            return Err(format!(
+                "number array property \"{}\": float64 array of {length} bytes is not a multiple of 8",
+                array.prop_name
+            ));
+        }
         let packed = array
             .values_bytes
             .chunks_exact(8)
@@ -173,16 +153,18 @@ fn add_arrays<'m>(members: &mut Members<'m>, (numbers, ints, texts, booleans): A
         let values = array.values.iter().map(|flag| Json::Bool(*flag));
         add_list(members, &array.prop_name, values.collect());
     }
+    Ok(())
 }
 
 fn add_objects<'m>(
     members: &mut Members<'m>,
     objects: &'m [ObjectField],
     arrays: &'m [ObjectArray],
-) -> Result<(), Unread> {
+) -> Result<(), String> {
     for object in objects {
-        let value = object.value.as_ref().ok_or(Unread::Panic)?;
-        members.push((object.prop_name.as_str().into(), nested(value)?));
+        let empty = Ok(Json::Object(Vec::new()));
+        let value = object.value.as_ref().map_or(empty, nested)?;
+        members.push((object.prop_name.as_str().into(), value));
     }
     for array in arrays {
         let values = array.values.iter().map(nested).collect::<Result<_, _>>()?;
@@ -205,7 +187,7 @@ fn add_references<'m>(
     members: &mut Members<'m>,
     fields: &'m ObjectFields,
     class: Option<&Class>,
-) -> Result<(), Unread> {
+) -> Result<(), String> {
     for list in &fields.single_references {
         let target = only_target(list, class)?;
         members.push((list.prop_name.as_str().into(), beacons(list, &target)));
@@ -240,44 +222,52 @@ fn beacons<'m>(list: &References, target: &str) -> Json<'m> {
     Json::Array(list.uuids.iter().map(beacon).collect())
 }
 
-/// The vectors, and the error text for an invalid vector that does not prevent the object from being stored.
-fn vectors(object: &BatchObject) -> (Vectors, Option<String>) {
+/// The vectors of an object. The error is the server's text.
+fn vectors(object: &BatchObject) -> Result<Vectors, String> {
     let legacy = if object.vector_bytes.is_empty() {
         object.vector.clone().into_boxed_slice()
     } else {
-        floats(&object.vector_bytes)
+        floats(&object.vector_bytes).map_err(|text| format!("vector_bytes: {text}"))?
     };
     let mut named = BTreeMap::new();
-    let mut complaint = None;
     for vector in &object.vectors {
-        match named_vector(vector) {
-            Ok(read) => drop(named.insert(vector.name.as_str().into(), read)),
-            Err(text) => complaint = Some(text),
-        }
+        let name = vector.name.as_str();
+        let read = named_vector(vector).map_err(|text| format!("vector \"{name}\": {text}"))?;
+        named.insert(name.into(), read);
     }
-    let vectors = Vectors {
+    Ok(Vectors {
         legacy: Some(legacy).filter(|row| !row.is_empty()),
         named: named.into_iter().collect(),
-    };
-    (vectors, complaint)
+    })
 }
 
 fn named_vector(vector: &NamedBytes) -> Result<NamedVector, String> {
     let (dimension, rows) = match vector.vector_bytes.split_at_checked(2) {
         Some(parts) if vector.kind == MULTI => parts,
-        _ => return Ok(NamedVector::Single(floats(&vector.vector_bytes))),
+        _ => return floats(&vector.vector_bytes).map(NamedVector::Single),
     };
     let dimension = u16::from_le_bytes(dimension.try_into().unwrap_or_default());
     if dimension == 0 {
         return Err("dimension cannot be 0".to_owned());
     }
-    let rows = rows.chunks_exact(usize::from(dimension) * 4).map(floats);
-    Ok(NamedVector::Multi(rows.collect()))
+    let row_bytes = usize::from(dimension) * 4;
+    if !rows.len().is_multiple_of(row_bytes) {
+        return Err(format!(
+            "multi-vector values of {} bytes are not a whole number of {dimension}-dimensional float32 vectors",
+            rows.len()
+        ));
+    }
+    let rows = rows.chunks_exact(row_bytes).map(floats);
+    rows.collect::<Result<_, _>>().map(NamedVector::Multi)
 }
 
-/// Converts bytes to floats; incomplete floats at the end are dropped.
-fn floats(bytes: &[u8]) -> Box<[f32]> {
-    let each = bytes.chunks_exact(4);
-    each.map(|bytes| f32::from_le_bytes(bytes.try_into().unwrap_or_default()))
-        .collect()
+/// Converts bytes to floats. The error is the server's text.
+fn floats(bytes: &[u8]) -> Result<Box<[f32]>, String> {
+    let (each, []) = bytes.as_chunks::<4>() else {
+        let length = bytes.len();
+        return Err(format!(
+            "float32 vector of {length} bytes is not a multiple of 4"
+        ));
+    };
+    Ok(each.iter().copied().map(f32::from_le_bytes).collect())
 }

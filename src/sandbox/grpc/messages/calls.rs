@@ -356,6 +356,8 @@ pub(in crate::sandbox::grpc) struct BatchDeleteReply {
     pub(in crate::sandbox::grpc) successful: i64,
     #[prost(message, repeated, tag = "5")]
     pub(in crate::sandbox::grpc) objects: Vec<DeletedObject>,
+    #[prost(int64, optional, tag = "6")]
+    pub(in crate::sandbox::grpc) limit: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

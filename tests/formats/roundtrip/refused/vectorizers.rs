@@ -13,6 +13,8 @@ fn with_modules(default: bool) -> Settings {
     Settings {
         modules: vec!["text2vec-openai".to_owned()],
         default_vectorizer: default.then(|| "text2vec-openai".to_owned()),
+        // Newer servers have no default vectorizer.
+        version: "1.39.18".to_owned(),
         ..Settings::default()
     }
 }
