@@ -143,7 +143,7 @@ mod tests {
         AccessRules {
             roles: roles.collect(),
             users: users.collect(),
-            assignments: BTreeSet::new(),
+            ..AccessRules::default()
         }
     }
 

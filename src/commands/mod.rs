@@ -23,6 +23,7 @@ pub(crate) mod run;
 mod status;
 
 pub(crate) use access::alone::{SavedAccess, restore_access_only};
+pub(crate) use access::limits::warn_of_left_out_access;
 pub(crate) use access::losses::command_adding_omitted_access;
 pub(crate) use access::{AccessDifferences, can_read_access};
 pub use backup::put_beside_archive;

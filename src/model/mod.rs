@@ -22,7 +22,7 @@ pub(crate) mod tenant;
 mod time_to_live;
 
 pub(crate) use access::{
-    AccessItem, AccessRules, Assignment, HolderKind, METADATA_READER, Permission, User,
+    AccessItem, AccessRules, Assignment, Dialect, HolderKind, METADATA_READER, Permission, User,
 };
 pub(crate) use address::Address;
 pub(crate) use beacon::{Beacon, Renames};

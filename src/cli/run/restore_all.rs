@@ -13,7 +13,9 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::flags::values::expand_list;
 use crate::commands::request::{LeftOut, RestoreAllRequest};
-use crate::commands::{EarlierRestore, OpenedArchives, RestoreOperation, Triage, Triaged};
+use crate::commands::{
+    EarlierRestore, OpenedArchives, RestoreOperation, Triage, Triaged, warn_of_left_out_access,
+};
 use crate::error::{Error, Kind, Result};
 use crate::inventory::{self, ChosenArchives, StandIns};
 use crate::job::Verdict;
@@ -198,6 +200,7 @@ async fn select_restores_to_run(
 
     let mut kept = Vec::new();
     let mut waiting = Vec::new();
+    let mut with_access = Vec::new();
     let mut without_access = Vec::new();
 
     for (mut request, result) in requests.into_iter().zip(results) {
@@ -222,7 +225,9 @@ async fn select_restores_to_run(
                 run.report_already_restored(&request, id, verdict);
                 run.screen
                     .note(&format!("job {id} has already restored `{name}`"));
-                if !earlier.has_access {
+                if earlier.has_access {
+                    with_access.extend(request.opened);
+                } else {
                     without_access.extend(request.opened);
                 }
             }
@@ -249,6 +254,9 @@ async fn select_restores_to_run(
             None => "the backups have no roles and users, so leave --with-access out".to_owned(),
         };
         held.push(LeftOut::from_error("--with-access", &error.with_hint(hint)));
+    } else if args.access.with_access && kept.is_empty() && !with_access.is_empty() {
+        let target = &ends.servers().main;
+        is_incomplete |= Box::pin(warn_of_left_out_access(session, target, with_access)).await?;
     }
 
     Ok((kept, is_incomplete))

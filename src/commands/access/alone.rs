@@ -58,7 +58,7 @@ impl SavedAccess {
         let storage =
             inventory::open_existing_destination(Path::new(&self.from), &session.context().policy)?;
         let Runs(runs) = Runs::read(session, &*storage, self.cluster.as_deref())?;
-        stored::read_rules_of_run(self.find_requested_run(&runs)?, &*storage)
+        stored::read_rules_of_run(self.find_requested_run(&runs)?, &storage)
     }
 
     /// Finds the one run with roles and users that the user has named. Fails if none or several of the `runs` match.

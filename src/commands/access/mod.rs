@@ -7,12 +7,15 @@
 
 pub(super) mod alone;
 mod key_file;
+pub(super) mod limits;
 pub(super) mod losses;
 pub(super) mod stored;
 mod transfer;
 mod verb;
 
 use std::path::Path;
+
+use jiff::Timestamp;
 
 use crate::archive::Archive;
 use crate::compare::diff::{Comparison, DiffRequest, Difference, End};
@@ -140,12 +143,23 @@ impl AccessDifferences {
             two.leave_out(&old);
             one.rename(&[(old, new)]);
         }
+        let newer = one.dialect.max(two.dialect);
+        one.translate(newer);
+        two.translate(newer);
+
+        let now = Timestamp::now();
         let mut all = Vec::new();
         for (side, here, there) in [("A", &one, &two), ("B", &two, &one)] {
             let items = here.missing_in(there).into_iter();
             all.extend(items.map(|item| format!("of access: {item} is only in {side}")));
-            let users = here.deactivated_in(there);
+            let users = here.deactivated_in(there, now);
             all.extend(users.map(|it| format!("of access: user `{it}` is active only in {side}")));
+        }
+        for user in one.expiring_differently_in(&two, now) {
+            let [in_one, in_two] = [&one, &two].map(|it| it.users[user].describe_expiry());
+            all.push(format!(
+                "of access: user `{user}` expires {in_one} in A, and {in_two} in B"
+            ));
         }
         Ok(AccessDifferences(all))
     }

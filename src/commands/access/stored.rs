@@ -14,17 +14,24 @@ use crate::error::{Error, Kind, Result};
 use crate::inventory::open_existing_destination;
 use crate::inventory::runs::Runs;
 use crate::model::AccessRules;
+use crate::recorded::is_resumable_exit_code;
 use crate::session::{Session, run_on_blocking_thread};
 use crate::storage::Storage;
 use crate::storage::small_file::to_bytes;
+use crate::weaviate::Capability;
 
 const FILE: &str = "access.json";
 const ENCRYPTED: &str = "access.json.age";
 const VERSION: u32 = 1;
+/// The version of a file in which a user has an expiry. Earlier releases refuse it; they would ignore the expiry.
+const VERSION_WITH_EXPIRY: u32 = 2;
 
 #[derive(Serialize, Deserialize)]
 struct AccessDocument<T> {
     version: u32,
+    /// Whether the server kept `.*`. It is stored only if a pattern is ambiguous, and never by releases up to 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keeps_dot_star: Option<bool>,
     access: T,
 }
 
@@ -37,7 +44,14 @@ pub(in crate::commands) fn write_rules_of_run(
 ) -> Result<()> {
     run.access = Some(AccessSummary::of(rules));
     let document = AccessDocument {
-        version: VERSION,
+        version: if rules.has_expiry() {
+            VERSION_WITH_EXPIRY
+        } else {
+            VERSION
+        },
+        keeps_dot_star: rules
+            .has_ambiguous_pattern()
+            .then_some(rules.dialect.keeps_dot_star),
         access: rules,
     };
     let Some(EncryptTo { keys, .. }) = encrypt_to else {
@@ -68,7 +82,7 @@ pub(super) fn read_newest_archive_rules(
     archives: &[Archive],
 ) -> Result<AccessRules> {
     let newest = newest_archive(archives)?;
-    let storage = &**newest.place().0;
+    let (storage, _) = newest.place();
     let Some(run) = find_run_with_rules(session, archives)? else {
         let path = newest.path();
         let message = format!(
@@ -149,7 +163,7 @@ pub(in crate::commands) fn access_summary_of_run(
     run: &RunRecord,
     storage: &dyn Storage,
 ) -> Option<AccessSummary> {
-    let of_file = || Some(AccessSummary::of(&read_rules_of_run(run, storage).ok()?));
+    let of_file = || Some(AccessSummary::of(&read_document(run, storage).ok()?.access));
     match &run.access {
         Some(summary) if summary.may_count_built_in_role() => {
             of_file().or_else(|| summary.without_built_in_role())
@@ -160,7 +174,37 @@ pub(in crate::commands) fn access_summary_of_run(
 }
 
 /// Reads the roles and users that `run` has stored, and decrypts them if necessary.
-pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Result<AccessRules> {
+pub(super) fn read_rules_of_run(
+    run: &RunRecord,
+    storage: &Arc<dyn Storage>,
+) -> Result<AccessRules> {
+    let document = read_document(run, &**storage)?;
+    let mut rules = document.access;
+    rules.dialect.keeps_dot_star = match document.keeps_dot_star {
+        Some(stored) => stored,
+        None => rules.has_ambiguous_pattern() && has_server_kept_dot_star(run, storage)?,
+    };
+    Ok(rules)
+}
+
+/// True if the archives of `run` are from a server that keeps `.*`. Without archives the answer is no, which gives each
+/// pattern its narrower meaning.
+fn has_server_kept_dot_star(run: &RunRecord, storage: &Arc<dyn Storage>) -> Result<bool> {
+    for saved in run.archives() {
+        match Archive::find_ours(storage, &saved.file) {
+            Ok(Some(archive)) => {
+                let version = archive.header().weaviate_version.as_str();
+                return Ok(Capability::RegexDotStar.is_in(version));
+            }
+            Err(error) if is_resumable_exit_code(error.kind().exit_code()) => return Err(error),
+            // The archive is deleted or damaged.
+            Ok(None) | Err(_) => {}
+        }
+    }
+    Ok(false)
+}
+
+fn read_document(run: &RunRecord, storage: &dyn Storage) -> Result<AccessDocument<AccessRules>> {
     let locked = || {
         keyring::no_matching_key_error()
             .within(format_args!("the roles and users of run {}", run.id))
@@ -169,15 +213,15 @@ pub(super) fn read_rules_of_run(run: &RunRecord, storage: &dyn Storage) -> Resul
         Some(stored) => Some(keyring::decrypt_with_any_key(&stored).ok_or_else(locked)?),
         None => run.read_attachment(storage, FILE)?,
     };
-    let mut rules = parse_access_file(&bytes.unwrap_or_default(), &run.id)?;
-    rules.remove_built_in_role();
-    Ok(rules)
+    let mut document = parse_access_file(&bytes.unwrap_or_default(), &run.id)?;
+    document.access.remove_built_in_role();
+    Ok(document)
 }
 
-fn parse_access_file(bytes: &[u8], run: &str) -> Result<AccessRules> {
+fn parse_access_file(bytes: &[u8], run: &str) -> Result<AccessDocument<AccessRules>> {
     let found = serde_json::from_slice::<AccessDocument<AccessRules>>(bytes).ok();
-    let found = found.filter(|it| it.version == VERSION);
-    found.map(|it| it.access).ok_or_else(|| {
+    let found = found.filter(|it| [VERSION, VERSION_WITH_EXPIRY].contains(&it.version));
+    found.ok_or_else(|| {
         let message = format!("the roles and users of run {run} have an unknown format");
         Error::new(Kind::Incompatible, message).with_hint("use a later release of elysiactl")
     })

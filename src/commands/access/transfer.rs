@@ -8,10 +8,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use jiff::Timestamp;
 use tokio::sync::OnceCell;
 
 use crate::archive::Archive;
 use crate::commands::access::key_file::KeyFile;
+use crate::commands::access::limits::fit_to_target;
 use crate::commands::access::{
     check_version_and_read_rules, connect_and_read_rules, drop_nameless_permissions, stored,
 };
@@ -34,7 +36,8 @@ pub(in crate::commands) struct Transfer<'a> {
     session: &'a Session,
     client: Arc<Client>,
     options: &'a AccessOptions,
-    /// The roles, users and assignments that the target is to have, with the new names of the collections.
+    /// The roles, users and assignments that the target is to have, with the new names of the collections. The plan
+    /// fits them to the target.
     wanted: AccessRules,
     is_incomplete: AtomicBool,
     /// Set once this attempt has tried to add every missing role, user and assignment.
@@ -76,11 +79,9 @@ impl<'a> Transfer<'a> {
             _ => return Ok(None),
         };
         renames.retain(|(old, new)| old != new);
-        let transfer = Transfer::new(session, &servers.main, options, wanted, &renames)?;
-        transfer
-            .show_and_check_plan()
-            .await
-            .map(|()| Some(transfer))
+        let mut transfer = Transfer::new(session, &servers.main, options, wanted, &renames)?;
+        transfer.show_and_check_plan().await?;
+        Ok(Some(transfer))
     }
 
     /// Prepares a transfer of only the `wanted` roles and users, without any collection. Like
@@ -91,8 +92,9 @@ impl<'a> Transfer<'a> {
         options: &'a AccessOptions,
         wanted: AccessRules,
     ) -> Result<Self> {
-        let transfer = Transfer::new(session, target, options, wanted, &[])?;
-        transfer.show_and_check_plan().await.map(|()| transfer)
+        let mut transfer = Transfer::new(session, target, options, wanted, &[])?;
+        transfer.show_and_check_plan().await?;
+        Ok(transfer)
     }
 
     fn new(
@@ -132,14 +134,19 @@ impl<'a> Transfer<'a> {
         path.map(KeyFile::open).transpose()
     }
 
-    /// The roles, users and assignments that can be added to the target, whose rules are `there`. Also returns the
-    /// users who cannot be added, because no file was named for their keys.
-    fn missing_access_items(&self, there: &AccessRules) -> (Vec<AccessItem>, Vec<&str>) {
-        let users = self.wanted.users.keys().map(String::as_str);
+    /// The `wanted` roles, users and assignments that can be added to the target, whose rules are `there`. Also returns
+    /// the users who cannot be added, because no file was named for their keys.
+    fn missing_access_items<'w>(
+        &self,
+        wanted: &'w AccessRules,
+        there: &AccessRules,
+        now: Timestamp,
+    ) -> (Vec<AccessItem>, Vec<&'w str>) {
+        let users = wanted.users.keys().map(String::as_str);
         let left_out: Vec<&str> = users
             .filter(|it| self.options.new_keys_to.is_none() && !there.users.contains_key(*it))
             .collect();
-        let mut items = self.wanted.missing_in(there);
+        let mut items = wanted.missing_in(there);
         items.retain(|item| match item {
             AccessItem::User(name, _) => !left_out.contains(&name.as_str()),
             AccessItem::Assignment(it) if it.kind == HolderKind::User => {
@@ -147,15 +154,23 @@ impl<'a> Transfer<'a> {
             }
             _ => true,
         });
+        for item in &mut items {
+            if let AccessItem::User(_, user) = item {
+                *user = user.as_of(now);
+            }
+        }
         (items, left_out)
     }
 
-    async fn show_and_check_plan(&self) -> Result<()> {
+    async fn show_and_check_plan(&mut self) -> Result<()> {
         let session = self.session;
         let client = &self.client;
         let keys = self.open_key_file()?;
         let there = check_version_and_read_rules(session, client).await?;
-        let (items, left_out) = self.missing_access_items(&there);
+        let now = Timestamp::now();
+        let finished = without_unfinished_users(there.clone(), keys.as_ref());
+        *self.is_incomplete.get_mut() |= fit_to_target(session, &mut self.wanted, &finished, now);
+        let (items, left_out) = self.missing_access_items(&self.wanted, &there, now);
 
         let mut plan = Plan::new("add the missing roles, users and assignments");
         plan.field("server", client.address());
@@ -251,19 +266,22 @@ impl<'a> Transfer<'a> {
         let session = self.session;
         let client = &self.client;
         let mut keys = self.open_key_file()?;
-        let mut there = check_version_and_read_rules(session, client).await?;
+        let there = check_version_and_read_rules(session, client).await?;
+        let there = without_unfinished_users(there, keys.as_ref());
 
-        // Users whom an earlier attempt has created, and whose keys it has lost, count as missing.
-        let is_awaited = |user: &str| {
-            keys.as_ref()
-                .is_some_and(|keys| keys.is_user_creation_unfinished(user))
-        };
-        there.users.retain(|name, _| !is_awaited(name));
-        let (items, left_out) = self.missing_access_items(&there);
+        // The target may have changed since the plan, for example by an upgrade.
+        let now = Timestamp::now();
+        let mut wanted = self.wanted.clone();
+        let has_left_out = fit_to_target(session, &mut wanted, &there, now);
+        let (items, left_out) = self.missing_access_items(&wanted, &there, now);
 
         let mut refused = Vec::new();
         for item in &items {
             session.stop.check()?;
+            if is_role_of_refused_expiring_user(item, &wanted, &refused) {
+                refused.push(item);
+                continue;
+            }
             match self.add_item_to_target(item, keys.as_mut()).await {
                 Err(error)
                     if is_permanent_refusal(&error) || is_missing_permission_error(&error) =>
@@ -278,17 +296,18 @@ impl<'a> Transfer<'a> {
 
         // Most replies have no body, so only the lists show what was done.
         let there = check_version_and_read_rules(session, client).await?;
-        let (missing, _) = self.missing_access_items(&there);
+        let (missing, _) = self.missing_access_items(&wanted, &there, now);
         for item in missing.iter().filter(|item| !refused.contains(item)) {
             session.warn(&format!(
                 "{item} is missing, although the server accepted it"
             ));
         }
-        let is_incomplete = !missing.is_empty() || !left_out.is_empty() || !refused.is_empty();
+        let is_incomplete =
+            has_left_out || !missing.is_empty() || !left_out.is_empty() || !refused.is_empty();
         self.is_incomplete
             .fetch_or(is_incomplete, Ordering::Relaxed);
 
-        self.warn_of_remaining_differences(&there);
+        self.warn_of_remaining_differences(&wanted, &there, now);
         let added = items.iter().filter(|it| !refused.contains(it));
         let added: Vec<&AccessItem> = added.filter(|it| !missing.contains(it)).collect();
         let note = describe_added_items(&added, self.options.new_keys_to.as_deref());
@@ -332,7 +351,7 @@ impl<'a> Transfer<'a> {
         keys.store_key(name, None)?;
         let mut tries = policy.tries(doing);
         let key = loop {
-            let error = match client.create_user(name).await {
+            let error = match client.create_user(name, user.expires_at).await {
                 Ok(Some(key)) => break key,
                 Ok(None) if may_be_ours => {
                     break policy.run(doing, || client.rotate_key(name)).await?;
@@ -346,6 +365,14 @@ impl<'a> Transfer<'a> {
             }
             tries.pause(error).await?;
         };
+        // An earlier attempt, or an older node of a cluster, may have created the user without the expiry.
+        if user.expires_at.is_some() {
+            let created = policy.run(doing, || client.database_user(name)).await?;
+            if created.expires_at != user.expires_at {
+                let message = "the server has not stored the expiry, so the key is discarded";
+                return Err(Error::new(Kind::TargetRefused, message));
+            }
+        }
         if !user.is_active {
             self.session
                 .server_handle(client)
@@ -355,11 +382,15 @@ impl<'a> Transfer<'a> {
         keys.store_key(name, Some(&key))
     }
 
-    /// Warns of each wanted role or user that has more rights at the target, or is active on only one side. `there` has
-    /// the roles and users of the target.
-    fn warn_of_remaining_differences(&self, there: &AccessRules) {
+    /// Warns of each `wanted` role or user that has more rights at the target, is active on only one side, or has
+    /// another expiry. `there` has the roles and users of the target.
+    fn warn_of_remaining_differences(
+        &self,
+        wanted: &AccessRules,
+        there: &AccessRules,
+        now: Timestamp,
+    ) {
         let session = self.session;
-        let wanted = &self.wanted;
         for item in there.missing_in(wanted) {
             let is_about_wanted = match &item {
                 AccessItem::Permission(..) => true,
@@ -372,13 +403,17 @@ impl<'a> Transfer<'a> {
                 session.warn(&format!("only the target has {item}; it stays"));
             }
         }
-        for user in wanted.deactivated_in(there) {
+        for user in wanted.deactivated_in(there, now) {
             session.warn(&format!(
                 "user `{user}` stays deactivated, as at the target"
             ));
         }
-        for user in there.deactivated_in(wanted) {
+        for user in there.deactivated_in(wanted, now) {
             session.warn(&format!("user `{user}` stays active, as at the target"));
+        }
+        for user in there.expiring_differently_in(wanted, now) {
+            let expiry = there.users[user].describe_expiry();
+            session.warn(&format!("user `{user}` expires {expiry}, as at the target"));
         }
     }
 
@@ -398,6 +433,39 @@ impl<'a> Transfer<'a> {
             outcome.exit_code = outcome.exit_code.max(Verdict::Incomplete.exit_code());
         }
     }
+}
+
+/// The target's rules without the users whom an earlier attempt has created, and whose keys it has lost. They count as
+/// missing.
+fn without_unfinished_users(mut there: AccessRules, keys: Option<&KeyFile>) -> AccessRules {
+    if let Some(keys) = keys {
+        there
+            .users
+            .retain(|name, _| !keys.is_user_creation_unfinished(name));
+    }
+    there
+}
+
+/// True if `item` gives a role to a user with an expiry whom the target has `refused`. Another key with that user's
+/// name, such as one of the server's environment, would keep the role for ever.
+fn is_role_of_refused_expiring_user(
+    item: &AccessItem,
+    wanted: &AccessRules,
+    refused: &[&AccessItem],
+) -> bool {
+    let AccessItem::Assignment(assignment) = item else {
+        return false;
+    };
+    assignment.user().is_some_and(|holder| {
+        let expires = wanted
+            .users
+            .get(holder)
+            .is_some_and(|it| it.expires_at.is_some());
+        expires
+            && refused
+                .iter()
+                .any(|it| matches!(it, AccessItem::User(name, _) if name == holder))
+    })
 }
 
 /// The actions that an API key must be permitted in order to add `item`.

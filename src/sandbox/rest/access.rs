@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::sandbox::server::call::Call;
@@ -16,6 +17,7 @@ const METADATA_READER: &str = "operator_metadata_reader";
 /// Answers a request below `authz` or `users/db`.
 pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -> Answer {
     let mut data = call.store.write();
+    let now = data.now();
     let Some(rbac) = &mut data.rbac else {
         return match (method, parts) {
             ("GET", [_, _]) => Ok(Reply::ok(&json!([]))),
@@ -24,7 +26,7 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
         };
     };
     let body: Value = serde_json::from_str(call.body).unwrap_or_default();
-    let settings: &Settings = &call.settings;
+    let settings = call.settings;
     match (method, parts) {
         ("GET", ["authz", "roles"]) => {
             let names = rbac
@@ -43,7 +45,7 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
         }
         (_, ["authz", "roles", name, "add-permissions"]) => {
             let permissions = rbac.roles.get_mut(*name).ok_or_else(Reply::not_found)?;
-            add_permissions(permissions, &body);
+            add_permissions(permissions, settings, &body);
             Ok(Reply::empty(200))
         }
         (_, ["authz", "roles", name, "user-assignments"]) => {
@@ -73,7 +75,10 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
             let found = rbac.users.get(*name).ok_or_else(Reply::not_found)?;
             Ok(Reply::ok(&user(rbac, name, found)))
         }
-        (_, ["users", "db", name]) => create_user(rbac, name),
+        (_, ["users", "db", name]) => {
+            let expires_at = requested_expiry(rbac, settings, &body, now)?;
+            create_user(rbac, name, expires_at)
+        }
         (_, ["users", "db", name, change]) => change_user(rbac, name, change),
         _ => Err(Reply::not_found()),
     }
@@ -81,7 +86,7 @@ pub(in crate::sandbox) fn route(call: &Call<'_>, method: &str, parts: &[&str]) -
 
 fn built_in_roles(settings: &Settings) -> Vec<&'static str> {
     let mut roles = vec!["admin", "read-only", "root", "viewer"];
-    if Capability::MetadataReaderRole.is_in(settings.version.as_str()) {
+    if settings.has(Capability::MetadataReaderRole) {
         roles.push(METADATA_READER);
     }
     roles
@@ -118,10 +123,14 @@ fn permissions_of_metadata_reader() -> Value {
 fn user(rbac: &Rbac, name: &str, user: &DatabaseUser) -> Value {
     const NEVER: &str = "0001-01-01T00:00:00.000Z";
     let roles: Vec<&String> = roles(&rbac.user_roles, name).collect();
-    json!({
+    let mut listed = json!({
         "active": user.is_active, "apiKeyFirstLetters": user.key.get(..3), "createdAt": NEVER, "dbUserType": "db_user",
         "lastUsedAt": NEVER, "roles": roles, "userId": name,
-    })
+    });
+    if let Some(end) = &user.expires_at {
+        listed["expiresAt"] = end.as_str().into();
+    }
+    listed
 }
 
 type Assignments = BTreeSet<(String, String)>;
@@ -148,12 +157,16 @@ fn create_role(rbac: &mut Rbac, settings: &Settings, body: &Value) -> Answer {
         let message = format!("role with name {name} already exists");
         return Err(Reply::error(409, message));
     }
-    add_permissions(rbac.roles.entry(name.to_owned()).or_default(), body);
+    add_permissions(
+        rbac.roles.entry(name.to_owned()).or_default(),
+        settings,
+        body,
+    );
     Ok(Reply::empty(201))
 }
 
 /// The server fills in the patterns that a permission leaves out.
-fn add_permissions(permissions: &mut Vec<Value>, body: &Value) {
+fn add_permissions(permissions: &mut Vec<Value>, settings: &Settings, body: &Value) {
     for mut permission in body["permissions"].as_array().cloned().unwrap_or_default() {
         let patterns: [(&str, &[&str]); 3] = [
             ("data", &["collection", "object", "tenant"]),
@@ -167,10 +180,42 @@ fn add_permissions(permissions: &mut Vec<Value>, body: &Value) {
                 }
             }
         }
+        if settings.has(Capability::WholeCollectionPermissions)
+            && let Some(object) = permission.pointer_mut("/data/object")
+        {
+            *object = "*".into();
+        }
+        if settings.has(Capability::RegexDotStar) {
+            list_dot_stars(&mut permission);
+        }
         if !permissions.contains(&permission) {
             permissions.push(permission);
         }
     }
+}
+
+/// Rewrites each pattern as a server that keeps `.*` lists it: `Doc.*` becomes `Doc*`, and `Doc..*` stays.
+fn list_dot_stars(value: &mut Value) {
+    match value {
+        Value::Object(members) => members.values_mut().for_each(list_dot_stars),
+        Value::String(pattern) => {
+            let mut parts: Vec<&str> = pattern.split('*').collect();
+            let last = parts.pop().unwrap_or_default();
+            let before_star = |part: &str| match without_wildcard_dot(part) {
+                Some(rest) if without_wildcard_dot(rest).is_none() => format!("{rest}*"),
+                _ => format!("{part}*"),
+            };
+            *pattern = parts.into_iter().map(before_star).collect::<String>() + last;
+        }
+        _ => {}
+    }
+}
+
+/// The text before its last character, if that is a dot without a backslash that escapes it.
+fn without_wildcard_dot(text: &str) -> Option<&str> {
+    let rest = text.strip_suffix('.')?;
+    let backslashes = rest.len() - rest.trim_end_matches('\\').len();
+    backslashes.is_multiple_of(2).then_some(rest)
 }
 
 fn assign(rbac: &mut Rbac, settings: &Settings, kind: &str, holder: &str, body: &Value) -> Answer {
@@ -212,15 +257,48 @@ fn new_key() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-fn create_user(rbac: &mut Rbac, name: &str) -> Answer {
+/// The expiry that a request for a new user asks for, as the server lists it. An older server ignores it.
+fn requested_expiry(
+    rbac: &Rbac,
+    settings: &Settings,
+    body: &Value,
+    now: i64,
+) -> Result<Option<String>, Reply> {
+    let Some(text) = body["expiresAt"].as_str() else {
+        return Ok(None);
+    };
+    if !settings.has(Capability::UserExpiry) {
+        return Ok(None);
+    }
+    if !rbac.has_licence {
+        let message = "the db user expiration feature needs a well-formed Weaviate license key on this node; \
+                       set exactly one of LICENSE_KEY or LICENSE_KEY_FILE to a well-formed key and restart the node";
+        return Err(Reply::error(403, message));
+    }
+    match text.parse::<Timestamp>() {
+        Ok(end) if end.as_millisecond() > now => Ok(Some(format!("{end:.3}"))),
+        _ => Err(Reply::error(
+            422,
+            format!("expiresAt {text} is not in the future"),
+        )),
+    }
+}
+
+fn create_user(rbac: &mut Rbac, name: &str, expires_at: Option<String>) -> Answer {
     if rbac.users.contains_key(name) {
         return Err(Reply::error(409, format!("user '{name}' already exists")));
     }
     let key = new_key();
     let is_active = true;
     let reply = Reply::json(201, &json!({"apikey": key}));
-    rbac.users
-        .insert(name.to_owned(), DatabaseUser { key, is_active });
+    rbac.users.insert(
+        name.to_owned(),
+        DatabaseUser {
+            key,
+            is_active,
+            expires_at,
+        },
+    );
     Ok(reply)
 }
 

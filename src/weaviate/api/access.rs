@@ -5,14 +5,18 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::StatusCode;
 use secrecy::SecretString;
-use serde::Deserialize;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use serde_json::json;
 
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::model::{AccessRules, Assignment, HolderKind, METADATA_READER, Permission, User};
+use crate::model::{
+    AccessRules, Assignment, Dialect, HolderKind, METADATA_READER, Permission, User,
+};
 use crate::weaviate::Capability;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::Reply;
@@ -39,6 +43,32 @@ struct ListedUser {
     user_id: String,
     db_user_type: String,
     active: bool,
+    #[serde(default, deserialize_with = "deserialize_expiry")]
+    expires_at: Option<Timestamp>,
+}
+
+impl ListedUser {
+    fn user(&self) -> User {
+        User {
+            is_active: self.active,
+            expires_at: self.expires_at,
+        }
+    }
+}
+
+/// Reads an expiry. A server accepts the last day of the year 9999, which a [`Timestamp`] cannot hold, so such a user
+/// expires a day earlier.
+fn deserialize_expiry<'de, D: Deserializer<'de>>(
+    from: D,
+) -> std::result::Result<Option<Timestamp>, D::Error> {
+    let Some(text) = Option::<String>::deserialize(from)? else {
+        return Ok(None);
+    };
+    let mut parsed = text.parse();
+    if parsed.is_err() && text.starts_with("9999-12-3") {
+        parsed = Timestamp::from_second(Timestamp::MAX.as_second());
+    }
+    parsed.map(Some).map_err(D::Error::custom)
 }
 
 #[derive(Deserialize)]
@@ -62,11 +92,13 @@ impl Client {
             .probe_permission_status(&groups, "read_groups")
             .await?
             .is_success();
-        let mut rules = AccessRules::default();
+        let mut rules = AccessRules {
+            dialect: self.access_dialect(),
+            ..AccessRules::default()
+        };
         let users: Vec<ListedUser> = self.parse("list users", &self.get("users/db").await?)?;
         for user in users.into_iter().filter(|it| it.db_user_type == "db_user") {
-            let is_active = user.active;
-            rules.users.insert(user.user_id, User { is_active });
+            rules.users.insert(user.user_id.clone(), user.user());
         }
         for ListedRole { name, permissions } in roles {
             if self.is_assigned_by_environment(&name) {
@@ -93,6 +125,15 @@ impl Client {
         Ok(rules)
     }
 
+    fn access_dialect(&self) -> Dialect {
+        let version = self.version();
+        Dialect {
+            keeps_dot_star: Capability::RegexDotStar.is_in(version),
+            ignores_objects: Capability::WholeCollectionPermissions.is_in(version),
+            has_expiry: Capability::UserExpiry.is_in(version),
+        }
+    }
+
     /// True for a known built-in role of this server that only its environment assigns.
     fn is_assigned_by_environment(&self, role: &str) -> bool {
         ROLES_ASSIGNED_BY_ENVIRONMENT.contains(&role)
@@ -106,6 +147,7 @@ impl Client {
             roles: roles
                 .map(|it| (it.name, it.permissions.unwrap_or_default()))
                 .collect(),
+            dialect: self.access_dialect(),
             ..AccessRules::default()
         })
     }
@@ -182,10 +224,25 @@ impl Client {
         self.expect_ok("add a permission", &self.post(&path, &body).await?)
     }
 
-    /// Creates a user and returns its key; `None` if the name is taken.
-    pub(crate) async fn create_user(&self, name: &str) -> Result<Option<SecretString>> {
+    /// Reads one database user.
+    pub(crate) async fn database_user(&self, name: &str) -> Result<User> {
+        let reply = self
+            .get(&format!("users/db/{}", encode_path_segment(name)))
+            .await?;
+        let listed: ListedUser = self.parse("read a user", &reply)?;
+        Ok(listed.user())
+    }
+
+    /// Creates a user and returns its key; `None` if the name is taken. A server refuses an expiry in the past, and any
+    /// expiry if it has no licence.
+    pub(crate) async fn create_user(
+        &self,
+        name: &str,
+        expires_at: Option<Timestamp>,
+    ) -> Result<Option<SecretString>> {
         let path = format!("users/db/{}", encode_path_segment(name));
-        let reply = self.post(&path, &json!({})).await?;
+        let body = expires_at.map_or_else(|| json!({}), |end| json!({"expiresAt": end}));
+        let reply = self.post(&path, &body).await?;
         if reply.status == StatusCode::CONFLICT {
             return Ok(None);
         }

@@ -1,6 +1,8 @@
 //! Roles and users keep their meaning between versions of the server.
 
 mod built_in;
+mod expiry;
+mod permissions;
 
 use elysiactl::sandbox::{Settings, Store};
 use serde_json::{Value, json};
@@ -9,6 +11,13 @@ use support::program::{Exit, World};
 const OLD: &str = "1.38.11";
 const NEW: &str = "1.41.3";
 const BACKUP: &str = "col backup --all -o n --with-access --verify --cluster-label prod";
+
+/// The restores of the backup in `n`: of everything, of a run, and of only the roles and users.
+const RESTORES: [&str; 3] = [
+    "col restore --from n --all --with-access --resume",
+    "col restore --from n --run latest --with-access --resume",
+    "col restore --from n --run latest --exclude * --with-access",
+];
 
 /// An empty server of this version with RBAC.
 fn server(version: &str) -> World {
