@@ -1,5 +1,7 @@
 //! The route for batch delete.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -8,6 +10,7 @@ use crate::sandbox::server::call::{Call, Shape, is_verbose};
 use crate::sandbox::server::reply::{Answer, Reply};
 use crate::sandbox::store::memory::{Data, capitalised};
 use crate::sandbox::value::json::Json;
+use crate::weaviate::Capability;
 
 const BODY: Shape = Shape::object("models.BatchDelete");
 /// The year 1, which the server uses for a time that was never set.
@@ -33,7 +36,7 @@ pub(in crate::sandbox) fn delete(call: &Call<'_>) -> Answer {
     let invalid = |text: &str| Reply::error(422, format!("validate: {text}"));
     let matched = matched.ok_or_else(|| invalid("empty match clause"))?;
     if matched.text_of("class").is_empty() {
-        return Err(invalid("empty match.class clause"));
+        return Err(Reply::error(422, "empty match.class clause"));
     }
     let condition = condition
         .ok_or_else(|| invalid("empty match.where clause"))?
@@ -111,7 +114,7 @@ fn echo(condition: &Value) -> Value {
 
 /// The result of a batch delete.
 pub(in crate::sandbox) struct Deletion {
-    /// The number of objects that match the filter.
+    /// The number of objects that match the filter, as far as the server counts them.
     pub(in crate::sandbox) matches: usize,
     /// The ids that this call deletes, in ascending order; their number is limited.
     pub(in crate::sandbox) chosen: Vec<Uuid>,
@@ -119,7 +122,8 @@ pub(in crate::sandbox) struct Deletion {
     pub(in crate::sandbox) refused: Option<&'static str>,
 }
 
-/// Deletes the matching objects up to the limit of one call, or only counts them. The error is the server's text.
+/// Deletes the matching objects up to the limit of one call, or only counts them, and flushes the indexes of their
+/// shards. The error is the server's text.
 pub(in crate::sandbox) fn apply(
     call: &Call<'_>,
     data: &mut Data,
@@ -128,9 +132,6 @@ pub(in crate::sandbox) fn apply(
     filter: &Filter,
     dry_run: bool,
 ) -> Result<Deletion, String> {
-    data.nodes
-        .unflushed
-        .remove(&(name.to_owned(), tenant.to_owned()));
     let missing = data.nodes_missing(name);
     let class = data
         .classes
@@ -143,11 +144,15 @@ pub(in crate::sandbox) fn apply(
         &partition.lags.union(&partition.objects),
         call.store.node_number(),
     );
-    let matches = chosen.len();
-    chosen.truncate(call.settings.query_maximum_results);
-    // Read-only replicas refuse a dry run, too.
-    let is_refused =
-        (!dry_run || missing.is_some()) && chosen.iter().any(|id| class.is_read_only(tenant, *id));
+    let limit = call.settings.query_maximum_results;
+    let is_bounded = call.settings.has(Capability::BoundedDeletions);
+    let mut matches = chosen.len();
+    if is_bounded {
+        matches = matches.min(limit.saturating_add(1));
+    }
+    chosen.truncate(limit);
+    // A read-only shard refuses a dry run, too.
+    let is_refused = chosen.iter().any(|id| class.is_read_only(tenant, *id));
     if !dry_run
         && !is_refused
         && let Some(partition) = class.partitions.get_mut(tenant)
@@ -155,6 +160,11 @@ pub(in crate::sandbox) fn apply(
         for id in &chosen {
             partition.write(*id, None, missing.as_ref());
         }
+    }
+    let place = (name.to_owned(), tenant.to_owned());
+    if !is_refused && let Some(unflushed) = data.nodes.unflushed.get_mut(&place) {
+        let matched = BTreeSet::from_iter(chosen.iter().map(|id| class.shard_position(*id)));
+        unflushed.retain(|id| is_bounded && !matched.contains(&class.shard_position(*id)));
     }
     Ok(Deletion {
         matches,
@@ -167,6 +177,13 @@ pub(in crate::sandbox) fn apply(
 fn results(call: &Call<'_>, deletion: &Deletion, verbose: bool, dry_run: bool) -> Value {
     let limit = call.settings.query_maximum_results;
     let matches = deletion.matches;
+    if dry_run && deletion.refused.is_some() {
+        // The server hides every error of a dry run.
+        let objects = verbose.then(|| json!([{"status": "DRYRUN"}]));
+        return json!({
+            "failed": 0, "limit": limit, "matches": matches, "objects": objects, "successful": 0,
+        });
+    }
     if let Some(text) = deletion.refused {
         let report = json!({"errors": {"error": [{"message": text}]}, "status": "FAILED"});
         return json!({

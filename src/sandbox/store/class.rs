@@ -256,13 +256,20 @@ impl Class {
         geo.map(|it| object.property(&it.name)).collect()
     }
 
+    /// The position of the shard of `id` among the shards of its tenant.
+    pub(in crate::sandbox) fn shard_position(&self, id: Uuid) -> usize {
+        if self.has_tenants() {
+            return 0;
+        }
+        (id.as_u128() % self.shards.len().max(1) as u128) as usize
+    }
+
     /// True if the shard of `id` refuses writes.
     pub(in crate::sandbox) fn is_read_only(&self, tenant: &str, id: Uuid) -> bool {
         let shard = if self.has_tenants() {
             self.shards.get(tenant)
         } else {
-            let count = self.shards.len().max(1) as u128;
-            self.shards.iter().nth((id.as_u128() % count) as usize)
+            self.shards.iter().nth(self.shard_position(id))
         };
         shard.is_some_and(|shard| shard.read_only)
     }

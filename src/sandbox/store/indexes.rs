@@ -63,7 +63,7 @@ impl Store {
     }
 
     /// A node of a cluster is killed and restarts. Its indexes lose the vectors of each tenant's last write, unless a batch
-    /// delete has flushed them, and those that a queue has added to a flat index since.
+    /// delete has flushed their shard, and those that a queue has added to a flat index since.
     pub fn crash(&self, node: usize) {
         self.write().nodes.restarted.push(node);
         let unflushed = self.read().nodes.unflushed.clone();

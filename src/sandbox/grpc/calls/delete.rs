@@ -30,6 +30,7 @@ pub(in crate::sandbox::grpc) fn delete(
         return Ok(BatchDeleteReply {
             failed: 1,
             matches: count(deletion.matches),
+            limit: Some(count(call.settings.query_maximum_results)),
             objects: vec![DeletedObject {
                 uuid: Vec::new(),
                 successful: false,
@@ -46,6 +47,7 @@ pub(in crate::sandbox::grpc) fn delete(
     };
     Ok(BatchDeleteReply {
         matches: count(deletion.matches),
+        limit: Some(count(call.settings.query_maximum_results)),
         successful: count(deletion.chosen.len()),
         objects: listed
             .iter()
