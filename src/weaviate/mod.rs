@@ -52,6 +52,7 @@ pub use http::client::{Client, Role};
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};
 pub(crate) use index::doubts::Doubts;
+pub(crate) use index::flush::FlushIds;
 pub(crate) use index::kinds::{CollectionIndexSettings, Index, VectorIndex};
 pub(crate) use index::outages::Uptime;
 pub(crate) use index::points::{Embedding, ObjectEmbeddings};

@@ -7,6 +7,7 @@
 mod confirmation;
 mod duplicates;
 mod examine;
+mod flush;
 mod graph;
 mod interrupted;
 mod islands;
@@ -36,7 +37,7 @@ use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::session::Session;
 use crate::session::progress_counter::ProgressCounter;
 use crate::sync::{Mutex, erased};
-use crate::weaviate::{Client, CollectionIndexSettings, Embedding, Index, Reindexer};
+use crate::weaviate::{Client, CollectionIndexSettings, Embedding, FlushIds, Index, Reindexer};
 pub(crate) use confirmation::OtherWriters;
 pub(crate) use interrupted::{
     DOUBTS, has_nudges_to_undo, read_recorded_doubts, reindexer_with_recorded_doubts, undo_nudges,
@@ -227,6 +228,10 @@ pub(crate) struct IndexCheck<'a> {
     pub graph_doubt: GraphDoubt,
     /// True if a job has flushed the indexes after each batch, so that a graph needs no check for islands.
     pub are_batches_flushed: bool,
+    /// The written ids by which a flush reaches the shards of each tenant.
+    pub flush_ids: Arc<FlushIds>,
+    /// The tenants whose last flush was refused.
+    unflushed: Mutex<BTreeSet<Tenant>>,
     /// Counts the objects that the check has indexed again, if a job reports them.
     pub rewritten: Option<Arc<RewrittenObjects>>,
     /// For each vector index, the number of checked objects that have no such vector.
@@ -269,6 +274,8 @@ impl<'a> IndexCheck<'a> {
             split: Mutex::default(),
             graph_doubt: GraphDoubt::Unknown,
             are_batches_flushed: false,
+            flush_ids: Arc::default(),
+            unflushed: Mutex::default(),
             rewritten: None,
             without_vector: Mutex::default(),
             probes: Mutex::default(),
@@ -313,6 +320,7 @@ impl<'a> IndexCheck<'a> {
     pub fn describe_unchecked_parts(&self) -> CheckGaps {
         let mut gaps = self.gaps.lock().clone();
         gaps.notes.extend(self.describe_unchecked_graphs());
+        gaps.notes.extend(self.describe_refused_flushes());
         if self.checked_key_count() > 0 && self.has_unchecked_replicas() {
             let note = "the indexes of the replicas were not checked one by one; \
                 `elysiactl col check` does that with a --node-url for each node";
@@ -461,6 +469,7 @@ impl<'a> IndexCheck<'a> {
     ) -> Result<usize> {
         let mut done = Vec::new();
         let outcome = self.reindex_in_batches(reindexer, keys, &mut done).await;
+        self.flush_ids.remember(&done, self.indexes.shards);
         if let Some(rewritten) = self.rewritten.as_ref()
             && !done.is_empty()
         {

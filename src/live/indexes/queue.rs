@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use crate::error::{Reaction, Result};
 use crate::live::indexes::{IndexCheck, map_concurrently};
 use crate::model::Tenant;
-use crate::printed::{PrintedCommand, Verb};
 use crate::sync::Mutex;
 use crate::weaviate::ShardIndexes;
 
@@ -121,38 +120,6 @@ impl IndexCheck<'_> {
                 .first_keys(&self.live.name, tenant, 1)
         };
         map_concurrently(tenants, list).await.map(drop)
-    }
-
-    /// Has the server write the index logs of these tenants to their files, so that the indexes survive a crash of the
-    /// server. Returns false if the server does not allow that.
-    pub async fn flush_indexes(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        if self.indexes.is_empty() {
-            return Ok(true);
-        }
-        let shards = self.indexes.shards;
-        let flush = |tenant| {
-            let flush = move || {
-                Box::pin(
-                    self.live
-                        .client
-                        .flush_index_logs(&self.live.name, tenant, shards),
-                )
-            };
-            self.live.policy.run("flush the indexes", flush)
-        };
-        let is_refused = self
-            .map_tenants_concurrently(self.max_concurrent_tenants(), tenants, flush)
-            .await?
-            .contains(&false);
-        if is_refused {
-            self.record_unchecked_part(format!(
-                "the indexes were not flushed, which needs writable shards and the permission \
-                 delete_data; if the server crashes before the next write, run `{}`",
-                PrintedCommand::of(Verb::Check, &self.live.name)
-                    .on_server(self.live.client.address())
-            ));
-        }
-        Ok(!is_refused)
     }
 
     /// True if a crash of the server can lose vectors that its indexing queue has added to an index, although their

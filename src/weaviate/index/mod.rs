@@ -7,6 +7,7 @@
 
 pub(in crate::weaviate) mod batch_flushes;
 pub(in crate::weaviate) mod doubts;
+pub(in crate::weaviate) mod flush;
 pub(in crate::weaviate) mod kinds;
 pub(in crate::weaviate) mod outages;
 pub(in crate::weaviate) mod points;

@@ -26,6 +26,7 @@ use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::index::batch_flushes::BatchFlushes;
 use crate::weaviate::index::doubts::Doubts;
+use crate::weaviate::index::flush::FlushIds;
 use crate::weaviate::index::kinds::{CollectionIndexSettings, Index};
 use crate::weaviate::index::outages::NodeObservation;
 use crate::weaviate::index::points::{
@@ -54,6 +55,7 @@ pub(crate) struct Reindexer {
     has_stored: AtomicBool,
     has_length_mismatch: AtomicBool,
     pub batch_flushes: BatchFlushes,
+    pub flush_ids: Arc<FlushIds>,
 }
 
 impl Reindexer {
@@ -75,6 +77,7 @@ impl Reindexer {
             has_stored: AtomicBool::new(false),
             has_length_mismatch: AtomicBool::new(false),
             batch_flushes: BatchFlushes::default(),
+            flush_ids: Arc::default(),
         })
     }
 

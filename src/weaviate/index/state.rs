@@ -6,23 +6,18 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::error::{Error, Reaction, Result};
-use crate::model::{CollectionName, Key, ObjectId, Tenant};
+use crate::error::{Error, Result};
+use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
-use crate::weaviate::delete::eraser::is_closed;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
-use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::outages::Uptime;
 use crate::weaviate::index::points::Embedding;
 use crate::weaviate::index::search::IndexQuery;
 use crate::weaviate::replicas::options::ConsistencyLevel;
 
-/// How many ids a request needs for each shard, so that every shard gets at least one of them. A shard is then missed
-/// once in a million times.
-const IDS_TO_REACH_EACH_SHARD: u32 = 14;
 /// How often the server is asked for an uptime that a job can do without. There is no pause between the requests.
 const MAX_UPTIME_REQUESTS: usize = 3;
 
@@ -52,10 +47,21 @@ impl ShardIndexes {
         self.loaded != Some(false) && self.vector_indexing_status != "LAZY_LOADING"
     }
 
-    /// True if the shard refuses writes. A shard is read-only while it trains a quantizer.
+    /// True if the shard refuses writes. Before 1.40, a shard is read-only while it trains a quantizer.
     pub fn is_read_only(&self) -> bool {
         self.vector_indexing_status == "READONLY"
     }
+}
+
+/// The numbers in the reply to a deletion by a filter.
+pub(super) struct DeletionCounts {
+    pub matches: usize,
+    /// The matches of a dry run that their shards have answered for. A shard or replica that refuses a dry run shows
+    /// only in this number, and not as a failure.
+    pub answered: usize,
+    pub successful: usize,
+    /// The most objects that one request deletes.
+    pub limit: usize,
 }
 
 impl Client {
@@ -190,62 +196,6 @@ impl Client {
         Ok((!all.is_empty()).then_some(all))
     }
 
-    /// Makes the shards of a tenant write the logs of their indexes to their files. A batch does that before its own
-    /// vectors are indexed, so a crash of the server would lose the last ones. The dry run of a deletion is the only
-    /// request that flushes them and changes nothing. False if the key or the state of a shard does not allow it.
-    pub(crate) async fn flush_index_logs(
-        &self,
-        name: &CollectionName,
-        tenant: &Tenant,
-        shards: u32,
-    ) -> Result<bool> {
-        let mut limit = if shards > 1 {
-            shards.saturating_mul(IDS_TO_REACH_EACH_SHARD)
-        } else {
-            1
-        };
-        let flushed = loop {
-            if self.replication(name).is_none() {
-                // Without replicas, the filter need not match an object.
-                let unused = Key::of(ObjectId(uuid::Uuid::new_v4().into_bytes())).in_tenant(tenant);
-                break self.batch_delete_by_ids(name, &[unused], true).await;
-            }
-            match self.first_keys(name, tenant, limit).await {
-                Ok(keys) => break self.batch_delete_by_ids(name, &keys, true).await,
-                Err(error) if error.reaction() == Reaction::TooLarge && limit > 1 => limit /= 2,
-                Err(error) => break Err(error),
-            }
-        };
-        self.interpret_flush_result(flushed)
-    }
-
-    /// Like [`Client::flush_index_logs`], for the shards with these stored objects of one tenant.
-    pub(in crate::weaviate) async fn flush_index_logs_for_keys(
-        &self,
-        name: &CollectionName,
-        keys: &[Key],
-        shards: u32,
-    ) -> Result<bool> {
-        let enough = keys
-            .len()
-            .min(shards.saturating_mul(IDS_TO_REACH_EACH_SHARD) as usize);
-        self.interpret_flush_result(self.batch_delete_by_ids(name, &keys[..enough], true).await)
-    }
-
-    fn interpret_flush_result(&self, dry_run: Result<bool>) -> Result<bool> {
-        match dry_run {
-            Err(error) if error.reaction() == Reaction::Forbidden => Ok(false),
-            Err(error) if is_read_only(error.message()) => Ok(false),
-            // A tenant is flushed when it is deactivated.
-            Err(error) if is_closed(&error) || error.message().contains("tenant not found") => {
-                Ok(true)
-            }
-            // A proxy may refuse the method.
-            Err(error) if error.kind() == self.role().refused() => Ok(false),
-            flushed => flushed.map(|_| true),
-        }
-    }
-
     /// Lists the keys of the first objects of a tenant. This makes the server load the tenant's shards.
     pub(crate) async fn first_keys(
         &self,
@@ -282,22 +232,39 @@ impl Client {
         Ok(hits.map(|hit| Key::of(hit.id).in_tenant(tenant)).collect())
     }
 
-    /// Deletes those of these objects of one tenant that the index of ids has; a dry run deletes nothing. True if the
-    /// server's limit was reached, so that some may be left.
+    /// Deletes those of these objects of one tenant that the index of ids has. True if the server's limit was reached,
+    /// so that some may be left.
     pub(in crate::weaviate) async fn batch_delete_by_ids(
         &self,
         name: &CollectionName,
         keys: &[Key],
-        is_dry_run: bool,
     ) -> Result<bool> {
         let Some(first) = keys.first() else {
             return Ok(false);
         };
-        let ids: Vec<String> = keys.iter().map(|key| key.id.to_string()).collect();
+        let ids = keys.iter().map(|key| key.id.to_string()).collect();
+        let results = self
+            .send_deletion_by_ids(name, &first.tenant, ids, false)
+            .await?;
+        Ok(results.successful > 0 && results.successful >= results.limit)
+    }
+
+    /// Sends a deletion of the objects whose ids are spelled like these; a dry run deletes nothing. Fails with a
+    /// transient error if the server reports a failure for any of them.
+    pub(super) async fn send_deletion_by_ids(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        ids: Vec<String>,
+        is_dry_run: bool,
+    ) -> Result<DeletionCounts> {
         let filter = json!({"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids});
-        let body =
+        let mut body =
             json!({"dryRun": is_dry_run, "match": {"class": name.as_str(), "where": filter}});
-        let tenant = first.tenant.name().map(|it| format!("?tenant={it}"));
+        if is_dry_run {
+            body["output"] = "verbose".into();
+        }
+        let tenant = tenant.name().map(|it| format!("?tenant={it}"));
         let path = self
             .with_write_consistency(name, format!("batch/objects{}", tenant.unwrap_or_default()));
         let reply = self
@@ -309,7 +276,7 @@ impl Client {
             "delete objects"
         };
         let reply: Value = self.parse(doing, &reply)?;
-        let count = |what: &str| reply["results"][what].as_u64().unwrap_or(0);
+        let count = |what: &str| reply["results"][what].as_u64().unwrap_or(0) as usize;
         if count("failed") > 0 {
             let why = reply.pointer("/results/objects/0/errors/error/0/message");
             let why = why.and_then(Value::as_str).unwrap_or_default();
@@ -317,7 +284,13 @@ impl Client {
             self.note_refusing_replica(&error);
             return Err(error);
         }
-        Ok(count("successful") > 0 && count("successful") >= count("limit"))
+        let listed = reply["results"]["objects"].as_array().into_iter().flatten();
+        Ok(DeletionCounts {
+            matches: count("matches"),
+            answered: listed.filter(|it| it["id"].is_string()).count(),
+            successful: count("successful"),
+            limit: count("limit"),
+        })
     }
 
     /// Deletes an object at every replica, even if the index of ids lacks it.

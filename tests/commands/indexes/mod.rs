@@ -4,6 +4,7 @@ mod findings;
 mod flushes;
 mod geo;
 mod islands;
+mod last_flush;
 mod position;
 mod power_cuts;
 mod queues;

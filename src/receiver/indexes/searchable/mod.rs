@@ -165,6 +165,7 @@ impl Target<'_> {
         self.indexing.reindexer.update_indexes_from(&definition)?;
         let mut check = IndexCheck::new(self.session, self.client.clone(), definition)?;
         check.are_batches_flushed = self.are_all_batches_flushed()?;
+        check.flush_ids = self.indexing.reindexer.flush_ids.clone();
         check.no_queue = self.indexing.no_queue.clone();
         check.rewritten = Some(self.rewritten_objects().clone());
         if recent.is_some() {
@@ -228,6 +229,12 @@ impl<'a> MakeSearchableStage<'a> {
             self.announce_reindexing_and_activate_tenants(&doubted)
                 .await?;
             Box::pin(self.check.repair_interrupted_writes(reindexer, &doubted)).await?;
+        }
+
+        if target.needs_search_check()? {
+            // The search needs these keys anyway, and they include what earlier attempts have written or found equal.
+            let mut keys = WrittenKeysToSearchFor::new(self.keys_to_check().await?, tenants);
+            Box::pin(self.check.learn_ids_for_flushes(tenants, &mut keys)).await?;
         }
 
         if SKIPS_INDEX_WAIT.of(&*target.folder.cached_state()?)? == Some(true) {

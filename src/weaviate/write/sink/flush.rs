@@ -54,15 +54,29 @@ impl CollectionSink {
     /// Flushes the indexes if the collection needs that after each batch. Fails with a transient error if the server has
     /// restarted during the batch. Called when every object has its result.
     pub(super) async fn flush_before_batch_ends(&self, batch: &mut Batch) -> Result<()> {
+        self.remember_ids_for_last_flush(batch);
         if self.client.checks_replicas(&self.name) {
             return self.flush_replica_indexes(batch).await;
         }
         let Some(reindexer) = self.reindexer_if_flushing(batch) else {
             return Ok(());
         };
-        if !self.flush(reindexer, batch).await? {
-            return self.record_refused_flush(batch);
+        let is_flushed = self.flush(reindexer, batch).await?;
+        // A restart may be why the flush has not matched. Then the batch is written again, and nothing was refused.
+        if is_flushed || !reindexer.batch_flushes.has_refusal() {
+            self.fail_if_server_restarted(reindexer, batch).await?;
         }
+        if !is_flushed {
+            self.record_refused_flush(batch)?;
+        }
+        Ok(())
+    }
+
+    async fn fail_if_server_restarted(
+        &self,
+        reindexer: &Reindexer,
+        batch: &mut Batch,
+    ) -> Result<()> {
         let Some(before) = batch.uptime.clone().flatten() else {
             return Ok(());
         };
@@ -74,6 +88,14 @@ impl CollectionSink {
             )));
         }
         Ok(())
+    }
+
+    fn remember_ids_for_last_flush(&self, batch: &Batch) {
+        if let Some(repeats) = &self.repeats {
+            let reindexer = &repeats.reindexer;
+            let shards = reindexer.indexes().shards;
+            reindexer.flush_ids.remember(&batch.accepted_keys(), shards);
+        }
     }
 
     /// Records that the batch ends without a flush, if it has added vectors to a graph that needs one.

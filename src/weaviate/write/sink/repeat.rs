@@ -141,11 +141,7 @@ impl CollectionSink {
         let keys = Vec::from_iter(keys.iter().cloned());
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             loop {
-                match self
-                    .client
-                    .batch_delete_by_ids(&self.name, of_tenant, false)
-                    .await
-                {
+                match self.client.batch_delete_by_ids(&self.name, of_tenant).await {
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(error) if error.reaction() == Reaction::Forbidden => return Ok(false),

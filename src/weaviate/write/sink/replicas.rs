@@ -52,21 +52,19 @@ impl CollectionSink {
         let Some(reindexer) = self.reindexer_if_replicated(batch) else {
             return Ok(());
         };
-        if !self.flush(reindexer, batch).await? {
+        let is_flushed = self.flush(reindexer, batch).await?;
+        let tenant = &batch.request.key(0).tenant;
+        // An outage may be what has made the flush fail, so a refusal counts only after this look.
+        if Some(reindexer.check_for_outages(tenant).await?) != batch.outages {
+            return Err(Error::transient(format!(
+                "a node may have restarted and lost the batch from its indexes of `{}`",
+                self.name
+            )));
+        }
+        if !is_flushed {
             self.record_refused_flush(batch)?;
         }
-        if Some(
-            reindexer
-                .check_for_outages(&batch.request.key(0).tenant)
-                .await?,
-        ) == batch.outages
-        {
-            return Ok(());
-        }
-        Err(Error::transient(format!(
-            "a node may have restarted and lost the batch from its indexes of `{}`",
-            self.name
-        )))
+        Ok(())
     }
 
     /// Flushes the indexes of each tenant in the batch. False if the server refuses that.
@@ -74,16 +72,14 @@ impl CollectionSink {
         let indexes = reindexer.indexes();
         let mut keys = batch.accepted_keys();
         keys.sort();
+        keys.dedup();
         let tenants: Vec<&[Key]> = keys.chunk_by(|one, two| one.tenant == two.tenant).collect();
         // It begins with one, so that a bad link makes progress.
         let mut at_once = 1;
         while !indexes.is_empty() && batch.flushed < tenants.len() {
             let some = tenants[batch.flushed..].iter().take(at_once);
             let flushes: Vec<_> = some
-                .map(|keys| {
-                    self.client
-                        .flush_index_logs_for_keys(&self.name, keys, indexes.shards)
-                })
+                .map(|keys| self.flush_shards_of(keys, indexes.shards))
                 .collect();
             let flushed = try_join_all(flushes).await?;
             if flushed.contains(&false) {
@@ -94,5 +90,13 @@ impl CollectionSink {
             at_once = PARALLEL_TENANT_FLUSHES.min(at_once * 2);
         }
         Ok(true)
+    }
+
+    /// Flushes the shards that hold these objects of one tenant. There must be at least one key.
+    async fn flush_shards_of(&self, keys: &[Key], shards: u32) -> Result<bool> {
+        let ids = Vec::from_iter(keys.iter().map(|key| key.id));
+        self.client
+            .flush_index_logs(&self.name, &keys[0].tenant, shards, &ids)
+            .await
     }
 }
