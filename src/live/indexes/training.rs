@@ -82,6 +82,14 @@ pub(crate) struct TrainingOutcome {
     pub notes: BTreeSet<String>,
 }
 
+/// The tenants that one update of the schema is to train.
+#[derive(Default)]
+struct DueTenants {
+    tenants: BTreeSet<Tenant>,
+    /// The number of objects that their quantizers learn from together.
+    objects: u64,
+}
+
 /// Has the server train the vector compression (PQ or SQ) of one target collection, which must belong to the job.
 pub(crate) struct CompressionTrainer {
     pub session: Session,
@@ -124,7 +132,7 @@ impl CompressionTrainer {
         let has_queue = shards.iter().flatten().any(|it| it.has_queue);
         let limit = self.quantizers.objects_for_full_training();
 
-        let mut due = BTreeSet::new();
+        let mut due = DueTenants::default();
         for (tenant, objects) in self
             .count_objects_per_tenant(open.cloned().collect())
             .await?
@@ -156,13 +164,14 @@ impl CompressionTrainer {
                     .notes
                     .insert(self.untrained_compression_message(TOO_FEW_VECTORS));
             } else {
-                due.insert(tenant);
+                due.tenants.insert(tenant);
+                due.objects += objects.min(limit);
             }
         }
 
-        if !due.is_empty() {
+        if !due.tenants.is_empty() {
             let untrained = &self.fetch_active_tenants(None, shards.as_deref()).await? - &trained;
-            let spared = Vec::from_iter(&untrained - &due);
+            let spared = Vec::from_iter(&untrained - &due.tenants);
             outcome.is_changed = true;
             match Box::pin(self.train_only_due_tenants(&due, spared, filled)).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
@@ -215,7 +224,7 @@ impl CompressionTrainer {
     /// untrained. Returns a note for the user unless all due tenants are seen to be trained.
     async fn train_only_due_tenants(
         &self,
-        due: &BTreeSet<Tenant>,
+        due: &DueTenants,
         mut spared: Vec<Tenant>,
         filled: FillProgress<'_>,
     ) -> Result<Option<String>> {
@@ -229,7 +238,7 @@ impl CompressionTrainer {
         if self
             .wait_for_training()
             .await?
-            .is_some_and(|it| it.is_superset(due))
+            .is_some_and(|it| it.is_superset(&due.tenants))
         {
             return Ok(None);
         }
@@ -249,7 +258,7 @@ impl CompressionTrainer {
             .await?;
         // This precedes the pause, because after a crash only objects in active tenants can identify the collection.
         if !spared.is_empty() {
-            self.ensure_due_tenant_witness(due).await?;
+            self.ensure_due_tenant_witness(&due.tenants).await?;
         }
 
         let spared = Vec::from_iter(spared.iter().map(Tenant::to_string));
@@ -290,7 +299,7 @@ impl CompressionTrainer {
 
     /// Requests the training by sending the unchanged schema, several times if necessary, and waits for it. Returns a
     /// note for the user unless all `due` tenants are seen to be trained.
-    async fn request_and_await_training(&self, due: &BTreeSet<Tenant>) -> Result<Option<String>> {
+    async fn request_and_await_training(&self, due: &DueTenants) -> Result<Option<String>> {
         let name = &self.live.name;
         let began = Instant::now();
         for _ in 0..MAX_TRAINING_REQUESTS {
@@ -304,7 +313,7 @@ impl CompressionTrainer {
                 .update(name, &now.value()?)
                 .await?;
             match self.wait_for_training().await? {
-                Some(trained) if trained.is_superset(due) => return Ok(None),
+                Some(trained) if trained.is_superset(&due.tenants) => return Ok(None),
                 Some(_) => {}
                 None => {
                     let note = "the training of the compression was requested but not checked: \
@@ -315,19 +324,56 @@ impl CompressionTrainer {
             }
             self.sleep_until_next_poll(began, self.live.policy.first_delay)
                 .await?;
-            // Another replica may have begun its training only now.
-            if self
-                .wait_for_training()
-                .await?
-                .is_some_and(|it| it.is_superset(due))
-            {
+            if self.poll_until_trained(due).await? {
                 return Ok(None);
             }
         }
         Ok(Some(self.untrained_compression_message(TOO_FEW_VECTORS)))
     }
 
-    /// Waits until no shard of the collection is read-only, as a shard is while it trains its vector compression.
+    /// Polls the shards while a training may be under way that they do not show, and at least once, because another
+    /// replica may have begun only now. True if all `due` tenants are trained. The time is limited, because the server
+    /// does not show a training that has failed, or a request that it has ignored.
+    async fn poll_until_trained(&self, due: &DueTenants) -> Result<bool> {
+        let began = Instant::now();
+        let mut limit = None;
+        loop {
+            let trained = self.wait_for_training().await?;
+            if trained.is_some_and(|it| it.is_superset(&due.tenants)) {
+                return Ok(true);
+            }
+            let time = match limit {
+                Some(time) => time,
+                None => *limit.insert(self.hidden_training_time(due).await?),
+            };
+            if began.elapsed() >= time {
+                return Ok(false);
+            }
+            self.sleep_until_next_poll(began, Duration::ZERO).await?;
+            // The server answers, so the time of the training is no outage.
+            self.live.policy.progress.touch();
+        }
+    }
+
+    /// How long the training of the `due` tenants may run without any sign of it. Zero if their objects cannot be read.
+    async fn hidden_training_time(&self, due: &DueTenants) -> Result<Duration> {
+        let CollectionHandle { client, name, .. } = &self.live;
+        let Some(tenant) = due.tenants.first() else {
+            return Ok(Duration::ZERO);
+        };
+        let estimate = async || {
+            let time = self
+                .quantizers
+                .hidden_training_time(client, name, tenant, due.objects);
+            match Box::pin(time).await {
+                Err(error) if !error.is_unavailable() => Ok(Duration::ZERO),
+                time => time,
+            }
+        };
+        self.live.policy.run("list objects", estimate).await
+    }
+
+    /// Waits until no shard of the collection is read-only, as it is during a training before Weaviate 1.40.
     /// Returns the trained tenants, if the server shows them.
     async fn wait_for_training(&self) -> Result<Option<BTreeSet<Tenant>>> {
         let client = &self.live.client;

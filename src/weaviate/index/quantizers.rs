@@ -1,14 +1,29 @@
 //! The quantizers that learn from the stored vectors: PQ, SQ and centred RQ in an HNSW index.
 //!
 //! Without `ASYNC_INDEXING`, only an update of the definition trains them. Any update does, for good, in every loaded shard
-//! that has a vector. The shard is read-only meanwhile. With `ASYNC_INDEXING`, the server trains at `trainingLimit`.
+//! that has a vector. Before 1.40, the shard is read-only meanwhile. Later versions show only the end of a training,
+//! and a further update holds up all changes of any schema until then. With `ASYNC_INDEXING`, the server trains at
+//! `trainingLimit`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::error::Result;
-use crate::model::{Definition, Tenant};
-use crate::weaviate::index::kinds::{CollectionIndexSettings, TrainableQuantizer};
+use crate::model::{CollectionName, Definition, Tenant};
+use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::capabilities::Capability;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::index::kinds::{CollectionIndexSettings, Index, TrainableQuantizer};
+use crate::weaviate::index::points::ObjectEmbeddings;
 use crate::weaviate::index::state::ShardIndexes;
+
+/// The number of objects from which the size of a training is estimated.
+const SAMPLED_OBJECTS: u32 = 8;
+/// The time that a training may take for each number in its vectors. PQ is the slowest, and needs about a quarter of
+/// this on two cores.
+const TRAINING_TIME_PER_NUMBER: Duration = Duration::from_micros(25);
+/// The longest time for which a training that the server does not show is assumed to be under way.
+const MAX_HIDDEN_TRAINING_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// The quantizers of one collection that need training.
 #[derive(Clone, Debug)]
@@ -65,6 +80,41 @@ impl TrainableQuantizers {
     fn total_over_shards(&self, number: fn(&TrainableQuantizer) -> u64) -> u64 {
         let most = self.learners.values().map(number).max();
         most.unwrap_or(0).max(1).saturating_mul(self.shards)
+    }
+
+    /// How long a training on this many `objects` may run without any sign of it. The first objects of `tenant` serve
+    /// as a sample. Zero if the server shows its trainings, or if the sample has no vector to learn from.
+    pub async fn hidden_training_time(
+        &self,
+        client: &Client,
+        collection: &CollectionName,
+        tenant: &Tenant,
+        objects: u64,
+    ) -> Result<Duration> {
+        if !Capability::TrainingWhileWritable.is_in(client.version()) {
+            return Ok(Duration::ZERO);
+        }
+        let request = PageRequest {
+            collection,
+            tenant,
+            after: None,
+            limit: SAMPLED_OBJECTS,
+        };
+        let sample = ObjectEmbeddings::of(&client.list_page(&request, true).await?, &[])?;
+        Ok(self.training_time_by_sample(&sample, objects))
+    }
+
+    fn training_time_by_sample(&self, sample: &[ObjectEmbeddings], objects: u64) -> Duration {
+        let numbers: usize = sample
+            .iter()
+            .flat_map(|it| &it.values)
+            .filter(|(index, _)| matches!(index, Index::Vector(name) if self.learners.contains_key(name)))
+            .map(|(_, vector)| vector.numbers.len())
+            .sum();
+        let numbers = objects.saturating_mul(numbers.div_ceil(sample.len().max(1)) as u64);
+        TRAINING_TIME_PER_NUMBER
+            .saturating_mul(u32::try_from(numbers).unwrap_or(u32::MAX))
+            .min(MAX_HIDDEN_TRAINING_TIME)
     }
 
     /// The tenant of a shard.

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc;
 
-use elysiactl::sandbox::{Activity, Settings};
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_definition};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 use support::sample;
@@ -299,4 +299,50 @@ fn centred_rq_is_trained_by_a_restore_and_not_by_a_backup() {
     world.store().train("Article");
     world.run(&back_up(&world, "")).succeeds();
     assert!(is_trained(&world));
+}
+
+/// A trained `Article` with 1,000 vectors, on a server of this version that acknowledges updates and trains nothing.
+fn with_ineffective_updates(version: &str, dimensions: usize) -> World {
+    let world = World::new(Settings {
+        version: version.to_owned(),
+        ..Settings::default()
+    });
+    let mut definition = sample_definition("Article");
+    definition["vectorIndexConfig"] = sq(1_000)["vectorIndexConfig"].clone();
+    world.store().create(&definition).unwrap();
+    world.store().fill("Article", 1_000, dimensions, 1);
+    world.store().train("Article");
+    let reply = Fault::Status {
+        status: 200,
+        retry_after: None,
+        body: definition.to_string(),
+    };
+    let rule = Rule::new(UPDATE.0, UPDATE.1, When::Always, reply);
+    world.sandbox.faults().add(rule);
+    world
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_training_that_the_server_does_not_show_is_requested_once() {
+    // An older server would be read-only during a training, so it has ignored the update.
+    for (version, is_repeated) in [("1.41.3", false), ("1.39.18", true)] {
+        let world = with_ineffective_updates(version, 1_024);
+        let store = world.store().clone();
+        world.at_request(8, ("GET", "/v1/nodes/Copy"), move || store.train("Copy"));
+        let ended = world.run(&back_up(&world, "")).succeeds();
+        assert!(is_trained(&world) && !ended.has(HOW), "{ended:#?}");
+        assert_eq!(updates(&world) > 1, is_repeated, "{version}");
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_wait_for_a_training_that_never_comes_ends_without_a_limit_on_retries() {
+    for (dimensions, flags) in [(4, ""), (1_024, "--skip-vectors")] {
+        let world = with_ineffective_updates("1.41.3", dimensions);
+        let words = format!("{} --retry-for 0 {flags}", back_up(&world, ""));
+        world.run(&words).succeeds().assert_has(HOW);
+        assert_eq!(updates(&world), 3, "{flags}");
+    }
 }
