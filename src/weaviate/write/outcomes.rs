@@ -45,10 +45,10 @@ struct StoredError {
     message: String,
 }
 
-/// Texts for failures that are caused by the state of the server and not by the object, so the batch is retried. Up
-/// to 1.39, a read-only shard reports only its first object as failed, although it stores none. The last five texts
+/// Texts for failures that are caused by the state of the server and not by the object, so the batch is retried. Before
+/// 1.38.10, a read-only shard reports only its first object as failed, although it stores none. The last five texts
 /// concern a node that cannot be reached or has just restarted.
-const TRANSIENT_ERROR_TEXTS: [&str; 12] = [
+const TRANSIENT_ERROR_TEXTS: [&str; 13] = [
     "too many open files",
     "store is read-only",
     "cannot reach enough replicas",
@@ -56,6 +56,7 @@ const TRANSIENT_ERROR_TEXTS: [&str; 12] = [
     "context deadline exceeded",
     "not enough memory",
     "no valid entrypoint available",
+    "no usable entrypoint",
     "connect: Post \"http",
     "resolve node name \"",
     "local index \"",
@@ -63,9 +64,12 @@ const TRANSIENT_ERROR_TEXTS: [&str; 12] = [
     "request not found",
 ];
 
-/// The error for a module that has no API key. No other object would get a vector either.
+/// The error for a module that has no API key, or may not send the server's key to the address in the schema. No other
+/// object would get a vector either.
 fn missing_module_key_error(reason: &str) -> Option<Error> {
-    if !reason.contains("no api key found") {
+    let is_key_withheld =
+        reason.contains("custom base URL") && reason.contains(" header, or list it in ");
+    if !reason.contains("no api key found") && !is_key_withheld {
         return None;
     }
     let mut words = reason.split(|it: char| !it.is_ascii_alphanumeric() && it != '-');

@@ -247,11 +247,13 @@ fn a_model_in_the_place_for_the_unnamed_vector_is_refused_with_the_patch_for_the
 #[ignore = "thorough"]
 fn a_missing_or_wrong_key_of_the_vectorizer_stops_the_job_and_leaves_nothing() {
     let missing = "API Key: no api key found neither in request header: X-Cohere-Api-Key nor in environment variable under COHERE_APIKEY";
+    let withheld = "custom base URL \"http://127.0.0.1:9\" needs the X-Cohere-Api-Key header, or list it in MODULES_ALLOWED_BASE_URLS";
     let wrong = "connection to Cohere failed with status: 401 error: invalid api token";
     let world = teas();
     let patch = json!({"vectorizer": COHERE});
     for (said, hint) in [
         (missing, "--header X-Cohere-Api-Key=@"),
+        (withheld, "--header X-Cohere-Api-Key=@"),
         (wrong, "--header <NAME>=@"),
     ] {
         for verb in VERBS {
