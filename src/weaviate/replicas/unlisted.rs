@@ -41,6 +41,14 @@ struct DryRunResults {
     limit: Option<usize>,
 }
 
+impl DryRunResults {
+    /// The number of matches; `None` if the server may have stopped counting, which it does at its limit or one above.
+    fn exact_matches(&self) -> Option<usize> {
+        let is_capped = self.limit.is_some_and(|limit| self.matches >= limit);
+        (!is_capped).then_some(self.matches)
+    }
+}
+
 impl Client {
     /// The ids in a range that some replica has and that are not among the `listed` ones. `None` if the server does not
     /// tell, or if they are too many.
@@ -187,9 +195,7 @@ impl UnlistedIdSearch<'_> {
             .send_json(Method::DELETE, &path, &body, TimeoutKind::Read)
             .await;
         match sent.and_then(|reply| self.client.parse::<DryRun>("count ids", &reply)) {
-            // Some servers stop counting at their limit.
-            Ok(DryRun { results }) if results.limit == Some(results.matches) => Ok(None),
-            Ok(DryRun { results }) => Ok(Some(results.matches)),
+            Ok(DryRun { results }) => Ok(results.exact_matches()),
             Err(error) if error.is_unavailable() => Err(error),
             Err(_) => {
                 self.collection.block.lock().is_search_refused = true;
@@ -242,6 +248,14 @@ pub(in crate::weaviate) fn prefix_aligned_end(range: RangeInclusive<ObjectId>) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_count_at_or_above_the_limit_is_not_exact() {
+        for (matches, exact) in [(99, Some(99)), (100, None), (101, None)] {
+            let limit = Some(100);
+            assert_eq!(DryRunResults { matches, limit }.exact_matches(), exact);
+        }
+    }
 
     #[test]
     fn prefixes_match_exactly_the_ids_of_their_range() {
