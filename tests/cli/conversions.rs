@@ -34,7 +34,7 @@ fn property(name: &str, kind: &str) -> Value {
 #[ignore = "thorough"]
 fn a_move_into_other_types_and_a_named_vector_switches_the_alias() {
     let world = world(
-        &json!({"class": "Old", "properties": [property("doc", "uuid"), property("chunk", "number")]}),
+        &json!({"class": "Old", "vectorizer": "none", "properties": [property("doc", "uuid"), property("chunk", "number")]}),
         &[json!({"doc": "3f2b8c1e-5a47-4d09-9b6e-0c1d2e3f4a5b", "chunk": 1})],
     );
     let patch = json!({
@@ -55,7 +55,7 @@ fn a_move_into_other_types_and_a_named_vector_switches_the_alias() {
 fn a_copy_leaves_out_expired_objects_and_counts_them() {
     let lifetime =
         json!({"enabled": true, "deleteOn": "ends", "defaultTtl": 0, "filterExpiredObjects": true});
-    let definition = json!({"class": "Old", "properties": [property("ends", "date")], "objectTtlConfig": lifetime});
+    let definition = json!({"class": "Old", "vectorizer": "none", "properties": [property("ends", "date")], "objectTtlConfig": lifetime});
     let ends = |year: u32| json!({"ends": format!("{year}-01-01T00:00:00Z")});
     for words in ["col copy Old New --verify", MOVE] {
         let world = world(

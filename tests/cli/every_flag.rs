@@ -512,8 +512,7 @@ impl<'a> Stage<'a> {
         };
         let world = World::over(settings, data());
         if line.contains("Days") {
-            let days =
-                json!({"class": "Days", "properties": [{"name": "day", "dataType": ["text"]}]});
+            let days = json!({"class": "Days", "vectorizer": "none", "properties": [{"name": "day", "dataType": ["text"]}]});
             support::post(world.sandbox.addr(), "/v1/schema", &days.to_string());
             for number in 0..20 {
                 let id = sample_id("Days", 1, number).to_string();

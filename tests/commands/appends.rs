@@ -69,6 +69,9 @@ impl Scene {
         let create = |class: &str| {
             let mut schema = schema.clone();
             schema["class"] = class.into();
+            if schema["vectorizer"].is_null() {
+                schema["vectorizer"] = "none".into();
+            }
             schema["properties"] = json!([{"name": "next", "dataType": [class]}]);
             let reply = support::post(world.sandbox.addr(), "/v1/schema", &schema.to_string());
             assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");

@@ -233,7 +233,8 @@ impl<'v, 'a> Incoming<'v, 'a> {
         let nodes = NodeSet::ALL.without(NodeSet::of(lagging.iter().flatten().copied()));
         let version = fastrand::u64(..);
         if is_changed {
-            let is_canonical = self.id.to_string() == self.id_text;
+            // Replicas store the usual spelling.
+            let is_canonical = class.is_replicated() || self.id.to_string() == self.id_text;
             object.indexed = (!is_canonical).then(|| self.id_text.as_str().into());
             object.holes = Holes {
                 vectors: object.holes.vectors.with(nodes),

@@ -22,7 +22,8 @@ fn cancel_damaged_job(world: &World) {
 #[test]
 fn a_backup_with_a_damaged_state_is_cancelled_with_its_activations() {
     let world = filled(&[]);
-    let schema = json!({"class": "Memo", "multiTenancyConfig": {"enabled": true}});
+    let schema =
+        json!({"class": "Memo", "vectorizer": "none", "multiTenancyConfig": {"enabled": true}});
     send(&world, "POST", "schema", &schema);
     send(
         &world,

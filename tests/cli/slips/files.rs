@@ -132,8 +132,7 @@ fn a_saved_reply_keeps_its_references_and_a_refusal_has_no_warning() {
 #[test]
 fn an_int_that_is_a_number_in_the_target_is_no_change_of_another_program() {
     let world = shop();
-    let schema =
-        |kind| json!({"class": "Scale", "properties": [{"name": "grams", "dataType": [kind]}]});
+    let schema = |kind| json!({"class": "Scale", "vectorizer": "none", "properties": [{"name": "grams", "dataType": [kind]}]});
     let id = |it: u32| format!("00000000-0000-4000-8000-{it:012}");
     let objects =
         Vec::from_iter((1..=20).map(|it| json!({"id": id(it), "properties": {"grams": it}})));

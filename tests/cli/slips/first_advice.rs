@@ -25,8 +25,7 @@ fn interrupt(world: &World, words: &str, request: (&str, &str)) -> String {
 fn deleted_customer(backups: &[&str]) -> World {
     let world = filled(&["Document"]);
     let of = json!({"name": "of", "dataType": ["Document"]});
-    let schema =
-        json!({"class": "Chunk", "properties": [of], "multiTenancyConfig": {"enabled": true}});
+    let schema = json!({"class": "Chunk", "vectorizer": "none", "properties": [of], "multiTenancyConfig": {"enabled": true}});
     send(&world, "POST", "schema", &schema);
     world.store().add_tenant("Chunk", "globex", Activity::Hot);
     let objects = Vec::from_iter((0..3).map(|nth| {

@@ -46,8 +46,7 @@ fn filled(names: &[&str]) -> World {
 /// Creates a collection with these tenants, each with three objects.
 fn create_with_tenants(world: &World, name: &str, tenants: &[&str]) {
     let title = json!({"name": "title", "dataType": ["text"]});
-    let schema =
-        json!({"class": name, "properties": [title], "multiTenancyConfig": {"enabled": true}});
+    let schema = json!({"class": name, "vectorizer": "none", "properties": [title], "multiTenancyConfig": {"enabled": true}});
     send(world, "POST", "schema", &schema);
     for tenant in tenants {
         world.store().add_tenant(name, tenant, Activity::Hot);

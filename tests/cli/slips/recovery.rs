@@ -156,7 +156,8 @@ fn status_prints_one_resume_for_a_killed_backup_and_its_tenants() {
 #[test]
 fn the_printed_restore_of_roles_creates_no_tenant_and_no_collection() {
     let old = with_saved_roles();
-    let schema = json!({"class": "Shops", "multiTenancyConfig": {"enabled": true}});
+    let schema =
+        json!({"class": "Shops", "vectorizer": "none", "multiTenancyConfig": {"enabled": true}});
     send(&old, "POST", "schema", &schema);
     send(
         &old,
@@ -313,7 +314,7 @@ fn one_command_brings_a_tenant_back_in_all_collections_that_had_it() {
         ),
         ("Doc", json!({"name": "by", "dataType": ["User"]}), by),
     ] {
-        let schema = json!({"class": name, "properties": [property], "multiTenancyConfig": {"enabled": true}});
+        let schema = json!({"class": name, "vectorizer": "none", "properties": [property], "multiTenancyConfig": {"enabled": true}});
         send(&world, "POST", "schema", &schema);
         let tenants = json!([{"name": "x"}, {"name": "y"}, {"name": "z"}]);
         send(&world, "POST", &format!("schema/{name}/tenants"), &tenants);
@@ -390,8 +391,7 @@ fn the_printed_file_for_new_keys_does_not_exist_yet() {
 fn a_tenant_stays_awaited_while_a_merge_leaves_it_without_references() {
     let world = shop();
     let by = json!({"name": "by", "dataType": ["Doc"]});
-    let schema =
-        json!({"class": "Doc", "properties": [by], "multiTenancyConfig": {"enabled": true}});
+    let schema = json!({"class": "Doc", "vectorizer": "none", "properties": [by], "multiTenancyConfig": {"enabled": true}});
     let create = |objects: usize, has_references: bool| {
         send(&world, "POST", "schema", &schema);
         send(

@@ -23,8 +23,8 @@ fn a_dropped_setting_that_only_tunes_speed_is_a_warning() {
     for settings in [
         json!({"replicationConfig": {"factor": 1, "asyncConfig": {"maxWorkers": 3}}}),
         json!({"vectorIndexConfig": {"rngFactor": 9}}),
-        json!({"vectorIndexConfig": {"rq": {"enabled": true, "rescoreFactor": 2}}}),
-        json!({"vectorIndexConfig": {"pq": {"enabled": false, "rescoreFactor": 0}}}),
+        json!({"vectorIndexConfig": {"rq": {"enabled": true, "cache": true}}}),
+        json!({"vectorIndexConfig": {"pq": {"enabled": false, "cache": false}}}),
         json!({"vectorIndexConfig": {"xq": {"enabled": false, "bits": 3}}}),
     ] {
         let (world, ended) = restore_with(settings);

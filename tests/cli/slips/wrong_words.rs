@@ -110,7 +110,8 @@ fn a_replacement_of_one_tenant_is_not_told_to_delete_the_collection() {
     create_with_tenants(&world, "Shop", &["north", "south"]);
     world.run("col backup --all").succeeds();
     world.run("col rm Shop --force").succeeds();
-    let schema = json!({"class": "Shop", "multiTenancyConfig": {"enabled": true}});
+    let schema =
+        json!({"class": "Shop", "vectorizer": "none", "multiTenancyConfig": {"enabled": true}});
     send(&world, "POST", "schema", &schema);
     let replace = "col restore --all --replace --force";
     assert!(hint(&world, replace, Exit::Incompatible).contains("col rm Shop"));

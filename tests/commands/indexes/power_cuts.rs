@@ -33,7 +33,7 @@ fn create(world: &World, class: &str, tenants: &[&str], title: &str, has_referen
     let mut properties = vec![json!({"name": "title", "dataType": ["text"]})];
     properties.extend(has_references.then(|| json!({"name": "next", "dataType": [class]})));
     let tenancy = json!({"enabled": tenants != [""]});
-    let schema = json!({"class": class, "properties": properties, "multiTenancyConfig": tenancy});
+    let schema = json!({"class": class, "vectorizer": "none", "properties": properties, "multiTenancyConfig": tenancy});
     let reply = support::post(world.sandbox.addr(), "/v1/schema", &schema.to_string());
     assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
     for tenant in tenants {

@@ -148,8 +148,7 @@ fn a_target_that_would_keep_the_objects_gets_them() {
 
 #[test]
 fn a_collection_that_is_referred_to_keeps_its_hidden_objects() {
-    let referring =
-        json!({"class": "Review", "properties": [{"name": "of", "dataType": ["Article"]}]});
+    let referring = json!({"class": "Review", "vectorizer": "none", "properties": [{"name": "of", "dataType": ["Article"]}]});
     for is_referred_in_source in [true, false] {
         let world = with_expired(&hiding_schema());
         if is_referred_in_source {
@@ -173,7 +172,7 @@ fn a_resumed_job_leaves_out_the_same_objects() {
     let restore = back_up(&world, "") + " --name New --batch-size 2 --workers 1 --verify";
     world.run_killed(&restore, 2, WRITE, Moment::Before);
     // A new job would now restore every object.
-    let referring = json!({"class": "Review", "properties": [{"name": "of", "dataType": ["New"]}]});
+    let referring = json!({"class": "Review", "vectorizer": "none", "properties": [{"name": "of", "dataType": ["New"]}]});
     create(&world, &referring);
     let ended = world.run(&format!("{restore} --resume")).succeeds();
     ended.assert_has_words(LEFT_OUT);

@@ -27,7 +27,7 @@ impl Drive {
         });
         let sites = Sites { source, standby };
         let drive = Drive { sites, tenant };
-        drive.create(json!({"class": "File"}));
+        drive.create(json!({"class": "File", "vectorizer": "none"}));
         drive.create(json!({
             "class": "Folder", "vectorizer": "ref2vec-centroid",
             "invertedIndexConfig": {"indexTimestamps": indexes_times},

@@ -35,7 +35,7 @@ impl Library {
         };
         let library = Library { sites, tenant };
         for class in ["Author", "Book"] {
-            let mut schema = json!({"class": class});
+            let mut schema = json!({"class": class, "vectorizer": "none"});
             if !index.is_empty() {
                 schema["invertedIndexConfig"] = json!({index: true});
             }
