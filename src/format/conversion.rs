@@ -22,7 +22,7 @@ use crate::pipe::{CANNOT_BECOME, Convert, Page, Vector, Visit, Walk};
 pub(crate) type PropertyChanges = BTreeMap<String, PropertyChange>;
 
 /// How a conversion changes one property: it is dropped, renamed or given a new type.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum PropertyChange {
     Dropped,
     /// Another property is renamed to this name, which the source did not use when the conversion was planned.
@@ -38,7 +38,7 @@ pub(crate) enum PropertyChange {
 
 /// The changes that are applied to each object of a source. Properties and vectors that are not listed stay as they
 /// are.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ObjectConversion {
     pub properties: PropertyChanges,
     /// The new names of vectors; `None` for one that is dropped. The unnamed vector has an empty name.

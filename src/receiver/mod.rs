@@ -219,6 +219,12 @@ impl Caution {
         Caution { topic, text }
     }
 
+    /// The note that the vector with this name is left out, because a user has dropped it in the source.
+    pub fn of_dropped_vector(name: &str) -> Self {
+        let text = format!("vector `{name}` is left out, because it was dropped in the source");
+        Caution::new(Caution::DROPPED, text)
+    }
+
     /// True if the caution describes an effect that the user has asked for: converted or dropped data, or vectors that
     /// are computed.
     fn is_requested_by_user(&self) -> bool {

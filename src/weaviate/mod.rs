@@ -31,8 +31,11 @@ pub use api::calls::{Collection, Meta, TenantState, TenantStatus};
 pub use api::features::{Fitted, Loss, version_numbers};
 pub use api::incarnation::{Incarnation, Recognise};
 pub use api::quantization::declining_quantization;
-pub(crate) use api::restrictions::reserved_suffix;
-pub(crate) use api::schema::{CreationRequests, creation_requests_with_final_settings};
+pub(crate) use api::restrictions::{refused_index_settings, reserved_suffix};
+pub(crate) use api::schema::{
+    CreationRequests, abandoned_vectors, creation_requests_with_final_settings, is_vectorless,
+    stays_vectorless,
+};
 pub use api::schema::{
     automation, creatable, dropped_vectors, unindexed_vectors, with_automation,
     without_default_vectorizer,

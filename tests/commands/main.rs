@@ -25,3 +25,4 @@ mod situations;
 mod sleeping_tenants;
 mod spellings;
 mod sync;
+mod vector_schemas;

@@ -23,8 +23,17 @@ use crate::session::Session;
 use crate::storage::hurried;
 use crate::weaviate::{
     Client, Collection, Connection, Role, SettingDifference, creation_requests_with_final_settings,
-    definition_holds, with_name,
+    definition_holds, is_vectorless, refused_index_settings, stays_vectorless, with_name,
+    without_default_vectorizer,
 };
+
+/// The file that a schema comes from.
+#[derive(Clone, Copy)]
+pub(crate) struct SchemaFile<'a> {
+    path: &'a Path,
+    /// True if one of our jobs has read the schema from a server.
+    is_from_server: bool,
+}
 
 /// Creates a collection from a definition file or an archive. Without a `name`, all collections of the file are created,
 /// and the last one is returned.
@@ -34,7 +43,7 @@ pub async fn create_collection(
     file: &Path,
     name: Option<CollectionName>,
 ) -> Result<Definition> {
-    let mut all = definitions_in(session, file)?;
+    let (mut all, is_from_server) = definitions_and_origin(session, file)?;
     if name.is_some() || all.len() < 2 {
         let wanted = Definition::choose(all, name.as_ref())?;
         all = vec![name.map_or(Ok(wanted.clone()), |name| with_name(&wanted, &name))?];
@@ -69,7 +78,11 @@ pub async fn create_collection(
             }
             _ => wanted.clone(),
         };
-        made.push(create_from_schema(session, connection, first, Some(file)).await?);
+        let origin = SchemaFile {
+            path: file,
+            is_from_server,
+        };
+        made.push(create_from_schema(session, connection, first, Some(origin)).await?);
     }
 
     for (name, property) in &postponed {
@@ -211,8 +224,8 @@ async fn refuse_existing_collection(
 pub(crate) async fn create_from_schema(
     session: &Session,
     connection: &Connection,
-    wanted: Definition,
-    file: Option<&Path>,
+    mut wanted: Definition,
+    file: Option<SchemaFile<'_>>,
 ) -> Result<Definition> {
     let name = wanted.name()?;
     let client = Client::new(connection, Role::Target)?;
@@ -221,7 +234,7 @@ pub(crate) async fn create_from_schema(
     let mut plan = Plan::new(format!("create collection `{name}`"));
     plan.server(client.address(), &version);
     if let Some(file) = file {
-        plan.field("from", file.display());
+        plan.field("from", file.path.display());
     }
     lookup::add_schema_summary(&mut plan, &wanted);
     session.show_plan(&plan);
@@ -231,10 +244,25 @@ pub(crate) async fn create_from_schema(
     if file.is_none() {
         check_modules_and_nodes(session, &client, &wanted, None).await?;
     }
+    if let Some(refused) = refused_index_settings(&wanted.value()?, version.as_str().into()) {
+        let message = format!(
+            "Weaviate {version} cannot create `{name}` with {}",
+            refused.description
+        );
+        return Err(Error::new(Kind::Incompatible, message).with_hint(format!(
+            "change the schema, or restore it with --skip-data --schema-patch <FILE>, \
+             with a file that holds {}",
+            refused.patch
+        )));
+    }
     if session.is_dry_run {
         return Ok(wanted);
     }
 
+    let original = file.is_some_and(|it| it.is_from_server).then_some(&wanted);
+    if is_vectorless(&wanted)? && !stays_vectorless(&wanted, original, version.as_str().into())? {
+        wanted = without_default_vectorizer(&wanted)?;
+    }
     let creatable = creation_requests_with_final_settings(&wanted)?;
     creatable
         .left_out
@@ -272,17 +300,22 @@ pub(crate) async fn create_from_schema(
 /// Reads definitions from a definition file, from the `definition.json` of a clear, or from an archive. Definitions
 /// from old servers are translated, with a warning for each change.
 pub fn definitions_in(session: &Session, file: &Path) -> Result<Vec<Definition>> {
+    definitions_and_origin(session, file).map(|(all, _)| all)
+}
+
+/// Like [`definitions_in`], with true if one of our jobs has read the definitions from a server.
+fn definitions_and_origin(session: &Session, file: &Path) -> Result<(Vec<Definition>, bool)> {
     let translated = |definition: Definition| {
         let (definition, notes) = definition.translated()?;
         notes.iter().for_each(|note| session.warn(note));
         Ok(definition)
     };
-    let all = read_schemas_from_file(session, file)?.into_iter();
-    let all = all.map(|it| strip_exported_objects(session, it));
-    all.collect::<Result<Vec<_>>>()?
+    let (all, is_from_server) = read_schemas_from_file(session, file)?;
+    let all = all
         .into_iter()
-        .map(translated)
-        .collect()
+        .map(|it| strip_exported_objects(session, it));
+    let all = all.collect::<Result<Vec<_>>>()?.into_iter().map(translated);
+    Ok((all.collect::<Result<_>>()?, is_from_server))
 }
 
 /// Removes the objects and the other lists that an export has beside the members of its schema, with a note. The only list in
@@ -305,15 +338,15 @@ fn strip_exported_objects(session: &Session, definition: Definition) -> Result<D
     Definition::parse(Value::from_iter(schema).to_string())
 }
 
-fn read_schemas_from_file(session: &Session, file: &Path) -> Result<Vec<Definition>> {
+fn read_schemas_from_file(session: &Session, file: &Path) -> Result<(Vec<Definition>, bool)> {
     let text = if file.is_file() {
         read_text_if_small(file)?
     } else {
         None
     };
     let read = |text: &str| {
-        let kept = definition::parse_saved_definition(text).map(|one| vec![one]);
-        kept.or_else(|| Definition::all_in(text).ok())
+        let kept = definition::parse_saved_definition(text).map(|one| (vec![one], true));
+        kept.or_else(|| Some((Definition::all_in(text).ok()?, false)))
     };
     if let Some(definitions) = text.as_deref().and_then(read) {
         return Ok(definitions);
@@ -326,7 +359,7 @@ fn read_schemas_from_file(session: &Session, file: &Path) -> Result<Vec<Definiti
             let message = format!("`{}` has objects, and no member `schema`", file.display());
             Err(Error::new(Kind::Incompatible, message).with_hint(ONLY_SCHEMA))
         }
-        Ok(archive) => Ok(vec![archive.definition().clone()]),
+        Ok(archive) => Ok((vec![archive.definition().clone()], archive.is_ours())),
         // The flags in such a hint say how a restore reads objects, and none are read here.
         Err(error) if file.is_file() && error.remedy() == Some(&Remedy::DescribeFile) => {
             let document = text.and_then(|it| it.parse::<Value>().ok());

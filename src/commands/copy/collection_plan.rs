@@ -194,13 +194,18 @@ impl CollectionPlan {
             record::require_recorded_standby(session, request, [&ends.source, &ends.target])?;
         }
 
+        let original = request
+            .reshape
+            .schema
+            .is_none()
+            .then_some(&ends.found.definition);
         let mut target = TargetPlan {
             absent_columns: AbsentColumns::default(),
             client: ends.target.clone(),
             version: ends.version.clone(),
             name: request.name.clone(),
             rules: request.rules_for_writing_target(),
-            fitted: adapt_schema_to_version(&wanted.definition, &ends.version)?,
+            fitted: adapt_schema_to_version(&wanted.definition, original, &ends.version)?,
             compares_schema: true,
             filled: BTreeSet::new(),
             missing_tenants: Vec::new(),

@@ -20,6 +20,7 @@ use crate::receiver::{
     vector_names,
 };
 use crate::session::Session;
+use crate::weaviate::{Collection, abandoned_vectors};
 
 const PAGE: Budget = Budget::of(200, 4 << 20);
 
@@ -31,12 +32,66 @@ impl CopyOptions {
         source: &Definition,
         target: &Definition,
     ) -> Result<Option<Arc<ObjectConversion>>> {
-        self.reshape
-            .derive_object_conversion(source, target, self.coerce_dates)
+        let asked = self
+            .reshape
+            .derive_object_conversion(source, target, self.coerce_dates)?;
+        Ok(also_dropping(asked, abandoned_vectors(source, target)?))
     }
 }
 
+/// Extends a conversion so that it leaves out these vectors, unless it renames them.
+fn also_dropping(
+    conversion: Option<Arc<ObjectConversion>>,
+    vectors: Vec<String>,
+) -> Option<Arc<ObjectConversion>> {
+    if vectors.is_empty() {
+        return conversion;
+    }
+    let mut extended = Arc::unwrap_or_clone(conversion.unwrap_or_default());
+    for name in vectors {
+        extended.vectors.entry(name).or_insert(None);
+    }
+    Some(Arc::new(extended))
+}
+
 impl CollectionPlan {
+    /// Returns the conversion of the source's objects for the target; `None` if they stay as they are.
+    pub(super) fn object_conversion(&self) -> Result<Option<Arc<ObjectConversion>>> {
+        Ok(also_dropping(
+            self.asked_conversion()?,
+            self.abandoned_vectors()?,
+        ))
+    }
+
+    /// The conversion that follows from the user's changes of the schema.
+    fn asked_conversion(&self) -> Result<Option<Arc<ObjectConversion>>> {
+        self.request.reshape.derive_object_conversion(
+            &self.ends.found.definition,
+            &self.target.wanted.definition,
+            self.request.coerce_dates,
+        )
+    }
+
+    /// The vectors that were dropped in the source, and that the target has no index for.
+    fn abandoned_vectors(&self) -> Result<Vec<String>> {
+        let target = match &self.target.current_collection {
+            Collection::Found(existing) if self.is_standby || self.request.merge => existing,
+            _ => &self.target.wanted.definition,
+        };
+        abandoned_vectors(&self.ends.found.definition, target)
+    }
+
+    /// Adds a note to the plan for each vector that is left out although no flag asks for that.
+    pub(super) fn add_dropped_vector_notes(&mut self) -> Result<()> {
+        let asked = self.asked_conversion()?.unwrap_or_default();
+        for name in self.abandoned_vectors()? {
+            if !self.request.skip_vectors && !asked.vectors.contains_key(&name) {
+                self.target.cautions.push(Caution::of_dropped_vector(&name));
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if the changed schema lacks a property or vector that objects have, or if its types fit no object. It
     /// reads the source only until that is decided. A dry run reads all of it, to count the objects that would be
     /// rejected.
@@ -50,8 +105,8 @@ impl CollectionPlan {
         }
 
         reshape.check_references_stay_references(source, target)?;
-        let conversion = request.object_conversion(source, target)?;
-        self.check_vectors_have_counterparts(conversion.as_deref())?;
+        let conversion = self.asked_conversion()?;
+        self.check_vectors_have_counterparts(self.object_conversion()?.as_deref())?;
 
         let mut selected = source.properties()?;
         selected.retain(|it| {

@@ -362,6 +362,7 @@ impl Operation for CopyOperation<'_> {
             planned
                 .add_overwrite_cautions(self.session, lacking)
                 .await?;
+            planned.add_dropped_vector_notes()?;
             if continued.is_none() {
                 planned.add_expired_objects_caution(self.session).await?;
                 Box::pin(planned.check_objects_fit_schema(self.session)).await?;

@@ -46,6 +46,7 @@ fn open_collection_copy<'a>(
     state: &State,
 ) -> Result<CollectionCopy<'a>> {
     let request = &planned.request;
+    let conversion = planned.object_conversion()?;
     let source = planned.ends.source;
     let folder = &target.folder;
     let source_name = request.collection.clone();
@@ -79,10 +80,7 @@ fn open_collection_copy<'a>(
         session: target.session,
         request: request.clone(),
         source,
-        conversion: request.object_conversion(
-            &planned.ends.found.definition,
-            &planned.target.wanted.definition,
-        )?,
+        conversion,
         source_version: planned.ends.found.version,
         source_definition: planned.ends.found.definition,
         source_guard: Arc::new(source_guard),

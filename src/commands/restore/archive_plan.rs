@@ -70,7 +70,9 @@ impl Group {
             let part = part.converted_to_target_schema(request, &there)?;
             let request = &request.with_renamed_tenant_selected(&part.archive);
 
-            let mut fitted = adapt_schema_to_version(&part.wanted.definition, version)?;
+            let is_from_server = part.archive.is_ours() && request.reshape.schema.is_none();
+            let original = is_from_server.then(|| part.archive.last_definition());
+            let mut fitted = adapt_schema_to_version(&part.wanted.definition, original, version)?;
             if let (Collection::Found(found), true) = (&there, request.replace) {
                 // An import may have added properties, and the server cannot remove one.
                 let later = MissingProperties::between_schemas(found, &fitted.definition)?;

@@ -7,6 +7,7 @@ use crate::count::counted;
 use crate::error::{Kind, Result};
 use crate::receiver::{AbsentColumns, Caution, TimeToLiveRule};
 use crate::session::Session;
+use crate::weaviate::{dropped_vectors, is_vectorless};
 
 impl ArchivePlan {
     /// Adds the cautions, which warn of effects that the user may not expect, to the plan of the target. Reads the
@@ -76,6 +77,11 @@ impl ArchivePlan {
         let archive = &self.archive;
         let rules = self.target.rules;
         let mut all = self.target.wanted.cautions.clone();
+        // A patch that removes the vector has a note of its own.
+        let mut dropped = dropped_vectors(&self.target.fitted.definition)?;
+        let in_archive = dropped_vectors(archive.last_definition())?;
+        dropped.retain(|name| in_archive.contains(name));
+        all.extend(dropped.iter().map(|name| Caution::of_dropped_vector(name)));
         if !request.restores_objects(archive) || request.retry.is_some() {
             return Ok(all);
         }
@@ -91,6 +97,7 @@ impl ArchivePlan {
         if !is_scratch_collection(&self.target.name)
             && !request.skip_vectors
             && precheck.lacks_all_vectors()
+            && !is_vectorless(target)?
         {
             all.extend(self.target.no_vectors_warning(target, rules.words.origin)?);
         }

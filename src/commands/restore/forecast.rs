@@ -88,7 +88,7 @@ impl<'a> Forecaster<'a> {
             group.plan_each_archive(&requests, &self.client, self.version, nothing)?
         {
             if let Some(live) = live {
-                planned.target.fitted = adapt_schema_to_version(live, self.version)?;
+                planned.target.fitted = adapt_schema_to_version(live, Some(live), self.version)?;
             }
             planned
                 .target

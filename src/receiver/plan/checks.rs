@@ -38,7 +38,8 @@ impl TargetPlan {
     }
 
     /// Refuses the job if the server cannot take the target's schema, because of an unsupported setting or a reserved
-    /// property name. If the job creates the collection (`is_new`), missing modules and too few nodes are refused too.
+    /// property name. If the job creates the collection (`is_new`), so are index settings that the server refuses,
+    /// missing modules and too few nodes.
     pub async fn check_server_supports_schema(
         &self,
         session: &Session,
@@ -49,6 +50,7 @@ impl TargetPlan {
         if !is_new {
             return Ok(());
         }
+        self.check_index_settings()?;
         let definition = &self.fitted.definition;
         let verb = self.rules.words.verb;
         let by_patch = |patch| format!("pass --schema-patch <FILE> with a file that holds {patch}");

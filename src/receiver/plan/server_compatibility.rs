@@ -10,11 +10,22 @@ use crate::error::{AdvisedOption, Result};
 use crate::model::{DataType, Definition, PropertyType};
 use crate::receiver::{MissingProperties, TargetPlan, incompatible_error};
 use crate::session::Session;
-use crate::weaviate::{Fitted, Loss, reserved_suffix, without_default_vectorizer};
+use crate::weaviate::{
+    Fitted, Loss, refused_index_settings, reserved_suffix, stays_vectorless,
+    without_default_vectorizer,
+};
 
 /// Adapts a schema to a server of the given Weaviate version, and lists the features that the server lacks. A schema
-/// that names no vectorizer gets an explicit setting, so that the server does not apply its default vectorizer.
-pub(crate) fn adapt_schema_to_version(wanted: &Definition, version: &str) -> Result<Fitted> {
+/// that names no vectorizer gets an explicit setting, so that the server does not apply its default vectorizer, and
+/// creates a vector index. The exception is one that [`stays_vectorless`], like its `original` on a server.
+pub(crate) fn adapt_schema_to_version(
+    wanted: &Definition,
+    original: Option<&Definition>,
+    version: &str,
+) -> Result<Fitted> {
+    if stays_vectorless(wanted, original, version.into())? {
+        return Fitted::for_release(wanted, version.into());
+    }
     Fitted::for_release(&without_default_vectorizer(wanted)?, version.into())
 }
 
@@ -77,6 +88,28 @@ impl TargetPlan {
                 "restores, drills and copies work here only once the properties are renamed, \
                  in applications too; to rename them, give a restore or a copy --schema-patch \
                  <FILE> with a file that holds {patch}"
+            ),
+        )
+        .advising(&[AdvisedOption::SchemaPatch]))
+    }
+
+    /// Refuses the job if the server would not create a vector index of the target, and names the patch that helps.
+    pub(super) fn check_index_settings(&self) -> Result<()> {
+        let class = self.fitted.definition.value()?;
+        let Some(refused) = refused_index_settings(&class, self.version.as_str().into()) else {
+            return Ok(());
+        };
+        Err(incompatible_error(
+            format!(
+                "{} runs Weaviate {}, which cannot create `{}` with {}",
+                self.client.address(),
+                self.version,
+                self.name,
+                refused.description
+            ),
+            format!(
+                "give a restore or a copy --schema-patch <FILE> with a file that holds {}",
+                refused.patch
             ),
         )
         .advising(&[AdvisedOption::SchemaPatch]))

@@ -232,9 +232,6 @@ impl Target<'_> {
     /// schema is refused after the creation, the collection is deleted again.
     async fn create_collection(&self) -> Result<Definition> {
         let creatable = creation_requests_with_final_settings(&self.definition)?;
-        for left_out in &creatable.left_out {
-            self.session.warn(left_out);
-        }
         self.record_name_and_create(&creatable.create).await?;
         match erased(self.complete_schema_or_recreate_unquantized()).await {
             Err(error) if session::is_permanent_refusal(&error) => {

@@ -1,7 +1,8 @@
 //! What a server refuses in the definition of a new collection, although an existing collection may have it.
 //!
-//! Reserved names follow from the version, so a plan can refuse them. The limits that an operator has set, as in Weaviate
-//! Cloud, are not published: only the server's refusal shows them, and it gets a hint here.
+//! Reserved names and refused index settings follow from the version, so a plan can refuse them. The limits that an
+//! operator has set, as in Weaviate Cloud, are not published: only the server's refusal shows them, and it gets a hint
+//! here.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -27,6 +28,57 @@ pub(crate) fn reserved_suffix(property: &str, release: Release) -> Option<&'stat
     }
     let suffix = RESERVED_SUFFIXES.iter().find(|it| property.ends_with(*it));
     suffix.copied()
+}
+
+/// The settings of vector indexes with which a server refuses to create a collection.
+pub(crate) struct RefusedSettings {
+    /// A phrase for each of them, joined with semicolons.
+    pub description: String,
+    /// The schema patch after which the server accepts the collection.
+    pub patch: Value,
+}
+
+/// The settings in the vector indexes of `class` that a server of this release refuses; `None` if there are none.
+pub(crate) fn refused_index_settings(class: &Value, release: Release) -> Option<RefusedSettings> {
+    let mut phrases = Vec::new();
+    let mut patch = json!({});
+    let named = class["vectorConfig"].as_object().into_iter().flatten();
+    let named = named.map(|(name, vector)| (Some(name), vector));
+    for (name, vector) in named.chain([(None, class)]) {
+        let owner = name.map_or(String::new(), |name| format!(" (vector `{name}`)"));
+        let index = &vector["vectorIndexConfig"];
+        let distance = index["distance"].as_str().unwrap_or_default();
+        // A dynamic index has the settings of two types, and one distance for both.
+        for part in [None, Some("hnsw"), Some("flat")] {
+            let settings = part.map_or(index, |part| &index[part]);
+            let mut changes = json!({});
+            if settings["filterStrategy"] == "pathseer" && !Capability::PathSeer.is_in(release) {
+                phrases.push(format!("the filter strategy `pathseer`{owner}"));
+                changes["filterStrategy"] = "acorn".into();
+            }
+            if settings["rq"]["enabled"] == true
+                && ["hamming", "manhattan"].contains(&distance)
+                && vector["vectorIndexType"] != "hfresh"
+                && Capability::RqDistanceCheck.is_in(release)
+            {
+                phrases.push(format!(
+                    "rotational quantization with the distance `{distance}`{owner}"
+                ));
+                changes["rq"]["enabled"] = false.into();
+            }
+            if changes != json!({}) {
+                let path = name.into_iter().flat_map(|name| ["vectorConfig", name]);
+                let path = path.chain(["vectorIndexConfig"]).chain(part);
+                *path.fold(&mut patch, |patch, member| &mut patch[member]) = changes;
+            }
+        }
+    }
+
+    phrases.dedup();
+    (!phrases.is_empty()).then(|| RefusedSettings {
+        description: phrases.join("; "),
+        patch,
+    })
 }
 
 /// The body of a refusal because of `ALLOWED_VECTOR_INDEX_TYPES` or `ALLOWED_COMPRESSION_TYPES`.
@@ -113,6 +165,21 @@ mod tests {
             assert_eq!(found.is_some(), is_reserved, "{release}");
             assert_eq!(reserved_suffix("max_temp_value", release.into()), None);
         }
+    }
+
+    #[test]
+    fn both_parts_of_a_dynamic_index_are_patched() {
+        let rq = json!({"rq": {"enabled": true}});
+        let index = json!({"distance": "manhattan", "hnsw": rq, "flat": rq});
+        let class = json!({"vectorIndexType": "dynamic", "vectorIndexConfig": index});
+        let off = json!({"rq": {"enabled": false}});
+        assert_eq!(
+            refused_index_settings(&class, "1.41.0".into())
+                .unwrap()
+                .patch,
+            json!({"vectorIndexConfig": {"hnsw": off, "flat": off}})
+        );
+        assert!(refused_index_settings(&class, "1.40.12".into()).is_none());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 use crate::error::{Error, Kind, Result};
 use crate::model::{Definition, set_member};
 use crate::weaviate::api::settings;
+use crate::weaviate::capabilities::{Capability, Release};
 
 /// The requests that create a collection with the same definition.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +41,11 @@ fn build_creation_requests(
     let mut value = definition.value()?;
     let mut left_out = Vec::new();
     settings::remove_unsendable_settings(&mut value);
-    let class = default_vectorizer_to_none(&mut value)?;
+    let class = if is_vectorless(definition)? {
+        members_of_class(&mut value)?
+    } else {
+        default_vectorizer_to_none(&mut value)?
+    };
     if definition.has_tenants()? {
         with_tenants(class);
     }
@@ -56,12 +61,39 @@ fn build_creation_requests(
 /// Sets the vectorizer to `none` if the class has neither a vectorizer nor named vectors, and returns its members.
 /// Otherwise the server would take the default of its own configuration.
 pub(super) fn default_vectorizer_to_none(class: &mut Value) -> Result<&mut Map<String, Value>> {
-    let no_object = || Error::new(Kind::Incompatible, "the schema is not a JSON object");
-    let class = class.as_object_mut().ok_or_else(no_object)?;
+    let class = members_of_class(class)?;
     if !class.contains_key("vectorizer") && !class.contains_key("vectorConfig") {
         class.insert("vectorizer".to_owned(), "none".into());
     }
     Ok(class)
+}
+
+fn members_of_class(class: &mut Value) -> Result<&mut Map<String, Value>> {
+    let no_object = || Error::new(Kind::Incompatible, "the schema is not a JSON object");
+    class.as_object_mut().ok_or_else(no_object)
+}
+
+/// True if the definition has no setting of an unnamed vector, and no named vector but dropped ones. From 1.40 on, a
+/// server creates no vector index for it. [`without_default_vectorizer`] gives it an index on every server.
+pub(crate) fn is_vectorless(definition: &Definition) -> Result<bool> {
+    let value = definition.value()?;
+    let unnamed = ["vectorizer", "vectorIndexType", "vectorIndexConfig"];
+    let mut named = value["vectorConfig"].as_object().into_iter().flatten();
+    Ok(unnamed.iter().all(|name| is_unset_or_empty(&value[*name]))
+        && named.all(|(_, vector)| is_index_dropped(vector)))
+}
+
+/// True if a collection with the definition `wanted` is created without a vector index: a server had the collection
+/// without one, the user has added none, and a server of this `release` can do that. `original` is the definition as a
+/// job has read it from a server. It is `None` for any other, whose author may rely on the default index.
+pub(crate) fn stays_vectorless(
+    wanted: &Definition,
+    original: Option<&Definition>,
+    release: Release,
+) -> Result<bool> {
+    Ok(Capability::VectorlessCollections.is_in(release)
+        && original.map_or(Ok(false), is_vectorless)?
+        && is_vectorless(wanted)?)
 }
 
 fn disable_auto_tenant_flags(class: &mut Map<String, Value>) {
@@ -90,7 +122,7 @@ pub(super) fn remove_dropped_vectors(class: &mut Map<String, Value>, left_out: &
         }
         !is_index_dropped
     });
-    // The server refuses an empty member. Without the member, the class gets an unnamed vector, which remains unused.
+    // The server refuses an empty member.
     if named.is_empty() {
         class.remove("vectorConfig");
     }
@@ -109,6 +141,17 @@ pub fn dropped_vectors(definition: &Definition) -> Result<Vec<String>> {
         .flatten()
         .filter(|(_, vector)| is_index_dropped(vector));
     Ok(dropped.map(|(name, _)| name.clone()).collect())
+}
+
+/// The named vectors that were dropped in `source`, and that `target` has no index for. Objects keep such a vector
+/// until the server has removed it from all of them, which it cannot do in an inactive tenant.
+pub(crate) fn abandoned_vectors(source: &Definition, target: &Definition) -> Result<Vec<String>> {
+    let mut dropped = dropped_vectors(source)?;
+    if !dropped.is_empty() {
+        let named = &target.value()?["vectorConfig"];
+        dropped.retain(|name| named.get(name).is_none_or(is_index_dropped));
+    }
+    Ok(dropped)
 }
 
 /// The names of the vectors whose index is skipped, with an empty name for the unnamed one. The server accepts them

@@ -146,7 +146,7 @@ async fn merged_objects_must_have_vectors_as_long_as_those_in_the_collection() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_vector_whose_index_was_dropped_is_omitted_and_reported() {
+async fn a_vector_whose_index_was_dropped_is_omitted() {
     let sandbox = Sandbox::start(Settings::default()).await.unwrap();
     let (folder, session) = folder_and_session();
     let schema = json!({"class": "Dropped", "vectorConfig": {
@@ -163,13 +163,8 @@ async fn a_vector_whose_index_was_dropped_is_omitted_and_reported() {
     .unwrap();
     assert_eq!(
         (outcome.exit_code, outcome.tally.accepted),
-        (3, 30),
+        (0, 30),
         "{outcome:?}"
-    );
-    assert!(
-        outcome.notes.iter().any(|note| note.contains("`gone`")),
-        "{:?}",
-        outcome.notes
     );
     let named: Vec<String> = sandbox.store().dump("Dropped")[0]
         .vectors

@@ -27,7 +27,7 @@ use crate::receiver::{
     ContentHasher, Contents, MissingProperties, TimeToLiveRule, adapt_schema_to_version,
 };
 use crate::session::Session;
-use crate::weaviate::{Client, TenantStatus, with_names};
+use crate::weaviate::{Client, TenantStatus, dropped_vectors, with_names};
 
 /// A standby with its source and its record, as they were at the start of a sync's scan.
 pub(super) struct Standby<'a> {
@@ -317,7 +317,11 @@ impl<'a> Standby<'a> {
                 return Ok(Some(format!("property `{name}` now has the type {kind}")));
             }
         }
-        let known = [before.vectors()?.named, self.now.target.vectors()?.named];
+        let known = [
+            before.vectors()?.named,
+            self.now.target.vectors()?.named,
+            dropped_vectors(now)?,
+        ];
         let is_new = |name: &String| !known.iter().flatten().any(|it| it == name);
         let new = now.vectors()?.named.into_iter().find(is_new);
         if self.request.skip_vectors {
@@ -588,7 +592,8 @@ fn find_setting_changes(
     let schemas = Schemas {
         recorded: &reshape.schema_with_renames_applied(&about.source_definition)?,
         source: &reshape.schema_with_renames_applied(&now.source)?,
-        wanted: &adapt_schema_to_version(&wanted.definition, version)?.definition,
+        wanted: &adapt_schema_to_version(&wanted.definition, Some(&now.source), version)?
+            .definition,
         standby: &now.target,
         was_synced: about.synced.is_some(),
     };

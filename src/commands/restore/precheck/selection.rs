@@ -31,10 +31,13 @@ impl Precheck<'_> {
     ) -> Result<SelectedPart> {
         let mut selection = self.requested_selection()?;
         let retry = self.request.retry.as_ref();
-        let mut left_out = match retry {
-            None => creatable(self.definition)?.left_out,
-            Some(_) => Vec::new(),
-        };
+        // A vector that was dropped in the source is no loss. One that only the user's schema marks as dropped is.
+        let dropped = dropped_vectors(self.definition)?;
+        let in_archive = dropped_vectors(self.archive.last_definition())?;
+        let mut left_out = Vec::new();
+        if retry.is_none() && dropped.iter().any(|name| !in_archive.contains(name)) {
+            left_out = creatable(self.definition)?.left_out;
+        }
 
         let mut expected = 0;
         let mut repeated_objects = 0;
