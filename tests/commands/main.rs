@@ -19,6 +19,7 @@ mod orchard;
 mod reads;
 mod recovery;
 mod repeated;
+mod roles;
 mod rollback;
 mod scattered_ids;
 mod situations;
