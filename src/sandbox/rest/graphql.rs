@@ -151,6 +151,7 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         filter.map(|filter| filter.matches(&partition.objects, call.store.node_number()));
 
     if !is_count {
+        check_limit(call, field).map_err(failed)?;
         return Ok(read(call, class, tenant, field, ids));
     }
 
@@ -174,6 +175,19 @@ fn one_class(call: &Call<'_>, root: &Field, field: &Field) -> Result<Value, Fail
         None => call.count(&class.name, tenant, partition.objects.len()),
     };
     Ok(json!([{"meta": {"count": count}}]))
+}
+
+/// Refuses a search for more results than the server gives. The error is the server's text.
+fn check_limit(call: &Call<'_>, field: &Field) -> Result<(), String> {
+    let maximum = call.settings.query_maximum_results;
+    match field.argument("limit").and_then(Value::as_u64) {
+        Some(limit) if limit > maximum as u64 => Err(format!(
+            "explorer: get class: invalid pagination params: query maximum results exceeded: the \
+             total limit calculated from the provided offset '0' and limit '{limit}' exceeds the \
+             configured value for QUERY_MAXIMUM_RESULTS '{maximum}'"
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn check_tenant_argument(class: &Class, field: &Field, object: &str) -> Result<(), Failure> {

@@ -243,9 +243,17 @@ pub(in crate::sandbox) fn update(call: &Call<'_>, name: &str) -> Answer {
         return Err(Reply::error(422, text));
     }
     let mut echo = Vec::new();
+    let mut closed = Vec::new();
     for (tenant, activity) in sent.iter().zip(asked) {
         class.set_activity(&tenant.name, activity);
         echo.push(shown(&tenant.name, activity));
+        if activity != Activity::Hot {
+            closed.push((class.name.to_string(), tenant.name.clone()));
+        }
+    }
+    // A shard flushes its indexes when it closes.
+    for place in &closed {
+        data.nodes.unflushed.remove(place);
     }
     Ok(Reply::ok(&Value::Array(echo)))
 }
