@@ -7,5 +7,7 @@ mod layers;
 mod library;
 mod paths;
 mod printed_commands;
+mod probes;
 mod released;
+mod scripts;
 mod tiers;
