@@ -173,7 +173,7 @@ async fn the_definition_is_checked_again_after_a_server_upgrade() {
     let mut fixture = ClearFixture::plain().await.by(ClearMethod::Recreate);
     fixture.break_at(DELETION, 1).await;
     let settings = Settings {
-        version: "1.39.0".to_owned(),
+        version: "1.41.4".to_owned(),
         ..Settings::default()
     };
     fixture.move_to(settings).await;
