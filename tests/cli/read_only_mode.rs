@@ -8,6 +8,11 @@ const REFUSAL: &str = "read-only mode is enabled temporally at the config level:
 
 /// Two active tenants and an inactive one, with ten objects each.
 fn read_only() -> World {
+    read_only_with(&[("POST", "/grpc.health", 503, REFUSAL.to_owned())])
+}
+
+/// Like [`read_only`], with these further replies in place of a refused check of gRPC's health.
+fn read_only_with(replies: &[(&str, &str, u16, String)]) -> World {
     let world = World::new(Settings::default());
     let mut definition = sample_definition("Article");
     definition["multiTenancyConfig"] = json!({"enabled": true});
@@ -22,11 +27,11 @@ fn read_only() -> World {
     let nodes =
         json!({"nodes": [{"name": "node1", "status": "HEALTHY", "operationalMode": "ReadOnly"}]});
     let refusal = json!({"error": [{"message": REFUSAL}]});
-    for (method, path, status, body) in [
+    let usual = [
         ("GET", "/v1/nodes", 200, nodes.to_string()),
         ("PUT", "/v1/schema", 503, refusal.to_string()),
-        ("POST", "/grpc.health", 503, REFUSAL.to_owned()),
-    ] {
+    ];
+    for (method, path, status, body) in usual.iter().chain(replies).cloned() {
         let fault = Fault::Status {
             status,
             retry_after: None,
@@ -65,6 +70,29 @@ fn a_backup_has_the_active_tenants_and_is_incomplete() {
         assert_eq!(world.sandbox.count("PUT", "/"), 0);
         assert_has_active_tenants(&world);
     }
+}
+
+#[test]
+fn the_mode_is_noticed_although_grpc_is_healthy() {
+    let world = read_only_with(&[]);
+    let words = "col backup Article --activate-tenants --retry-for 1s --transport grpc";
+    world.run(words).exits(Exit::Incomplete);
+    assert_has_active_tenants(&world);
+}
+
+#[test]
+fn a_gateway_that_hides_the_nodes_does_not_stop_the_activation() {
+    let world = read_only();
+    world.sandbox.faults().clear();
+    let fault = Fault::Status {
+        status: 502,
+        retry_after: None,
+        body: String::new(),
+    };
+    let rule = Rule::new("GET", "/v1/nodes", When::Always, fault);
+    world.sandbox.faults().add(rule);
+    let words = "col backup Article --activate-tenants --retry-for 1s --transport grpc";
+    world.run(words).succeeds();
 }
 
 #[test]

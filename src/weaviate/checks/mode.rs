@@ -31,12 +31,12 @@ impl Client {
             nodes: Vec<Node>,
         }
         let has_refused = self.shared.has_refused_health.load(Ordering::Relaxed);
-        if self.reaches_grpc() && !has_refused {
-            return Ok(false);
-        }
+        // From 1.38.24 and 1.39.14 on, gRPC is healthy in every mode. A gateway that hides the nodes must not stop a job
+        // that has no other sign of the mode.
+        let has_no_sign = self.reaches_grpc() && !has_refused;
         let Nodes { nodes } = match self.get("nodes").await {
             Ok(reply) if reply.status.is_success() => self.parse("list nodes", &reply)?,
-            Err(error) if error.is_transient() => return Err(error),
+            Err(error) if error.is_transient() && !has_no_sign => return Err(error),
             // The key may not see the nodes.
             _ => return Ok(has_refused),
         };

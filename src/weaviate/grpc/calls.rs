@@ -265,7 +265,7 @@ impl Client {
             .await
         {
             Ok(reply) => reply,
-            // In that mode the server takes this check for a write, and answers all reads.
+            // In that mode an older server takes this check for a write, and answers all reads.
             Err(status) if is_read_only_mode_message(status.message()) => {
                 self.shared
                     .has_refused_health
