@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import uuid
 from pathlib import Path
 
@@ -211,6 +212,8 @@ def power_cut(scene, job):
     fill("Source", "good")
     if not has_references:
         fill("Target", "bad")
+    # The server tells its time only to the second, so a copy takes the writes of its first second for an application's.
+    time.sleep(1.1)
     verb, _, flags = job.partition(" ")
     words = scene.restore_words() if verb == "restore" else f"copy Source Target --batch-size {BATCH_SIZE}"
     cut = PowerCut(scene, APPEND if has_references else BATCH)

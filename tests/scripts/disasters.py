@@ -2,7 +2,7 @@
 """Four disasters of docs/recover.md, with the commands of that page, on servers with RBAC and on MinIO.
 
 Starts the server and `minio` on loopback. Seven collections with references, tenants, an alias, two roles and two
-users must end equal after at most two commands.
+users must end equal after the page's steps.
 """
 
 import contextlib
@@ -102,13 +102,13 @@ class Site:
         }
 
     def run(self, line, code=0):
-        """Returns the messages of a command that must end with `code`."""
+        """Returns the output and the messages of a command that must end with `code`."""
         settings = self.variables()
         words, began = [Path(self.options.program).resolve(), *shlex.split(line)[1:]], time.monotonic()
         ended = subprocess.run(words, cwd=self.home, env=settings, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         print(f"  exit code {ended.returncode} after {time.monotonic() - began:.1f}s: {line}", flush=True)
         assert ended.returncode == code, ended.stderr
-        return ended.stderr
+        return ended.stdout + ended.stderr
 
     def night(self):
         return self.run(NIGHT)
@@ -176,11 +176,16 @@ class Site:
 
 def emptied(site):
     tuesday = datetime.datetime.now(datetime.UTC).isoformat()
+    # An archive has its time only to the second, so the next one must begin in a later second.
+    time.sleep(1.1)
     site.run("elysiactl col clear Article --force --method by-id")
     assert "`Article` has shrunk" in site.night()
     listing, restore = commands("emptied")
     site.run(listing)
     site.run(restore.replace("2026-02-03 09:00", tuesday))
+    site.night()
+    said = " ".join(site.run("elysiactl status --from s3://my-bucket/weaviate", 13).split())
+    site.run(re.search("`(elysiactl backups prune [^`]*--accept-loss[^`]*)`", said)[1])
 
 
 def gone(site):

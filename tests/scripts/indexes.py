@@ -103,7 +103,7 @@ class Scene:
 
     def kill_in_training(self, words):
         """Returns whether the server was still training."""
-        with self.start(words) as process:
+        with self.start(f"{words} -v") as process:
             try:
                 assert any(TRAINING in line for line in process.stdout), "the job has not trained"
                 while process.poll() is None:
