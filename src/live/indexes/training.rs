@@ -302,7 +302,7 @@ impl CompressionTrainer {
     async fn request_and_await_training(&self, due: &DueTenants) -> Result<Option<String>> {
         let name = &self.live.name;
         let began = Instant::now();
-        for _ in 0..MAX_TRAINING_REQUESTS {
+        for request in 0..MAX_TRAINING_REQUESTS {
             // The schema is read again, because the written objects may have added properties.
             let Collection::Found(now) = self.live.server_handle().collection(name).await? else {
                 let what = format!("collection `{name}` no longer exists");
@@ -324,47 +324,52 @@ impl CompressionTrainer {
             }
             self.sleep_until_next_poll(began, self.live.policy.first_delay)
                 .await?;
-            if self.poll_until_trained(due).await? {
+            // Another replica may have begun its training only now.
+            let mut trained = self.wait_for_training().await?.unwrap_or_default();
+            if request == 0 {
+                trained = self.poll_during_hidden_training(due, trained).await?;
+            }
+            if trained.is_superset(&due.tenants) {
                 return Ok(None);
             }
         }
         Ok(Some(self.untrained_compression_message(TOO_FEW_VECTORS)))
     }
 
-    /// Polls the shards while a training may be under way that they do not show, and at least once, because another
-    /// replica may have begun only now. True if all `due` tenants are trained. The time is limited, because the server
-    /// does not show a training that has failed, or a request that it has ignored.
-    async fn poll_until_trained(&self, due: &DueTenants) -> Result<bool> {
+    /// Polls the shards while a `due` tenant that is not `trained` yet may be in a training that they do not show.
+    /// Returns the trained tenants. The time is limited, because the server shows neither a training that has failed,
+    /// nor a request that it has ignored.
+    async fn poll_during_hidden_training(
+        &self,
+        due: &DueTenants,
+        mut trained: BTreeSet<Tenant>,
+    ) -> Result<BTreeSet<Tenant>> {
         let began = Instant::now();
-        let mut limit = None;
-        loop {
-            let trained = self.wait_for_training().await?;
-            if trained.is_some_and(|it| it.is_superset(&due.tenants)) {
-                return Ok(true);
+        for tenant in &due.tenants {
+            if trained.contains(tenant) {
+                continue;
             }
-            let time = match limit {
-                Some(time) => time,
-                None => *limit.insert(self.hidden_training_time(due).await?),
-            };
-            if began.elapsed() >= time {
-                return Ok(false);
+            let time = self.hidden_training_time(tenant, due.objects).await?;
+            while !time.is_zero() && !trained.contains(tenant) {
+                if began.elapsed() >= time {
+                    return Ok(trained);
+                }
+                self.sleep_until_next_poll(began, Duration::ZERO).await?;
+                // The server answers, so the time of the training is no outage.
+                self.live.policy.progress.touch();
+                trained = self.wait_for_training().await?.unwrap_or_default();
             }
-            self.sleep_until_next_poll(began, Duration::ZERO).await?;
-            // The server answers, so the time of the training is no outage.
-            self.live.policy.progress.touch();
         }
+        Ok(trained)
     }
 
-    /// How long the training of the `due` tenants may run without any sign of it. Zero if their objects cannot be read.
-    async fn hidden_training_time(&self, due: &DueTenants) -> Result<Duration> {
+    /// How long the training of `tenant` may run without any sign of it. Zero if its objects cannot be read.
+    async fn hidden_training_time(&self, tenant: &Tenant, objects: u64) -> Result<Duration> {
         let CollectionHandle { client, name, .. } = &self.live;
-        let Some(tenant) = due.tenants.first() else {
-            return Ok(Duration::ZERO);
-        };
         let estimate = async || {
             let time = self
                 .quantizers
-                .hidden_training_time(client, name, tenant, due.objects);
+                .hidden_training_time(client, name, tenant, objects);
             match Box::pin(time).await {
                 Err(error) if !error.is_unavailable() => Ok(Duration::ZERO),
                 time => time,

@@ -17,8 +17,10 @@ use crate::weaviate::index::kinds::{CollectionIndexSettings, Index, TrainableQua
 use crate::weaviate::index::points::ObjectEmbeddings;
 use crate::weaviate::index::state::ShardIndexes;
 
-/// The number of objects from which the size of a training is estimated.
-const SAMPLED_OBJECTS: u32 = 8;
+/// The number of objects in a page of the sample from which a training is estimated.
+const SAMPLE_PAGE_OBJECTS: u32 = 32;
+/// The sample ends after this many objects for each vector that a training needs.
+const SAMPLED_OBJECTS_PER_NEEDED_VECTOR: u64 = 4;
 /// The time that a training may take for each number in its vectors. PQ is the slowest, and needs about a quarter of
 /// this on two cores.
 const TRAINING_TIME_PER_NUMBER: Duration = Duration::from_micros(25);
@@ -82,8 +84,8 @@ impl TrainableQuantizers {
         most.unwrap_or(0).max(1).saturating_mul(self.shards)
     }
 
-    /// How long a training on this many `objects` may run without any sign of it. The first objects of `tenant` serve
-    /// as a sample. Zero if the server shows its trainings, or if the sample has no vector to learn from.
+    /// How long the training of `tenant` may run without any sign of it, if the server learns from this many `objects`
+    /// in all tenants. Zero if the server shows its trainings, or if the tenant's first objects have too few vectors.
     pub async fn hidden_training_time(
         &self,
         client: &Client,
@@ -94,27 +96,44 @@ impl TrainableQuantizers {
         if !Capability::TrainingWhileWritable.is_in(client.version()) {
             return Ok(Duration::ZERO);
         }
-        let request = PageRequest {
+        let needed = self.min_objects_for_training();
+        let mut request = PageRequest {
             collection,
             tenant,
             after: None,
-            limit: SAMPLED_OBJECTS,
+            limit: SAMPLE_PAGE_OBJECTS,
         };
-        let sample = ObjectEmbeddings::of(&client.list_page(&request, true).await?, &[])?;
-        Ok(self.training_time_by_sample(&sample, objects))
+        let mut sampled = 0;
+        let mut with_vector = 0;
+        let mut numbers = 0;
+
+        while with_vector < needed {
+            let page = ObjectEmbeddings::of(&client.list_page(&request, true).await?, &[])?;
+            for object in &page {
+                let own = self.numbers_to_learn_from(object);
+                sampled += 1;
+                with_vector += u64::from(own > 0);
+                numbers += own;
+            }
+            request.after = page.last().map(|it| it.key.id);
+            let is_last = page.len() < SAMPLE_PAGE_OBJECTS as usize
+                || sampled / SAMPLED_OBJECTS_PER_NEEDED_VECTOR >= needed;
+            if is_last && with_vector < needed {
+                return Ok(Duration::ZERO);
+            }
+        }
+
+        let numbers = objects.saturating_mul(numbers.div_ceil(sampled.max(1)));
+        Ok(TRAINING_TIME_PER_NUMBER
+            .saturating_mul(u32::try_from(numbers).unwrap_or(u32::MAX))
+            .min(MAX_HIDDEN_TRAINING_TIME))
     }
 
-    fn training_time_by_sample(&self, sample: &[ObjectEmbeddings], objects: u64) -> Duration {
-        let numbers: usize = sample
-            .iter()
-            .flat_map(|it| &it.values)
-            .filter(|(index, _)| matches!(index, Index::Vector(name) if self.learners.contains_key(name)))
-            .map(|(_, vector)| vector.numbers.len())
-            .sum();
-        let numbers = objects.saturating_mul(numbers.div_ceil(sample.len().max(1)) as u64);
-        TRAINING_TIME_PER_NUMBER
-            .saturating_mul(u32::try_from(numbers).unwrap_or(u32::MAX))
-            .min(MAX_HIDDEN_TRAINING_TIME)
+    /// How many numbers an object has in the vectors whose quantizers need training.
+    fn numbers_to_learn_from(&self, object: &ObjectEmbeddings) -> u64 {
+        let is_learnt = |index: &Index| matches!(index, Index::Vector(name) if self.learners.contains_key(name));
+        let vectors = object.values.iter().filter(|(index, _)| is_learnt(index));
+        vectors.map(|(_, vector)| vector.numbers.len() as u64).sum()
     }
 
     /// The tenant of a shard.

@@ -312,14 +312,18 @@ fn with_ineffective_updates(version: &str, dimensions: usize) -> World {
     world.store().create(&definition).unwrap();
     world.store().fill("Article", 1_000, dimensions, 1);
     world.store().train("Article");
+    ignore_updates(&world);
+    world
+}
+
+fn ignore_updates(world: &World) {
     let reply = Fault::Status {
         status: 200,
         retry_after: None,
-        body: definition.to_string(),
+        body: world.store().definition("Article").unwrap().to_string(),
     };
     let rule = Rule::new(UPDATE.0, UPDATE.1, When::Always, reply);
     world.sandbox.faults().add(rule);
-    world
 }
 
 #[test]
@@ -345,4 +349,18 @@ fn the_wait_for_a_training_that_never_comes_ends_without_a_limit_on_retries() {
         world.run(&words).succeeds().assert_has(HOW);
         assert_eq!(updates(&world), 3, "{flags}");
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn no_training_is_awaited_if_enough_objects_have_too_few_vectors() {
+    let world = world_with(&json!({"vectorIndexConfig": {"pq": {"enabled": true}}}));
+    world.store().fill("Article", 200, 2_048, 1);
+    world.store().fill("Article", 100, 0, 2);
+    world.store().train("Article");
+    let restore = back_up(&world, "");
+    ignore_updates(&world);
+    world.run(&restore).succeeds().assert_has(HOW);
+    // Each of the three updates is followed by two looks, and a wait would add dozens.
+    assert!(world.sandbox.count("GET", "/v1/nodes/Copy") < 15);
 }
