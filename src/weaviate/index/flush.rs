@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
+use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::delete::eraser::is_closed;
 use crate::weaviate::http::client::Client;
 use crate::weaviate::http::text::is_read_only;
@@ -98,21 +99,44 @@ impl Flush<'_> {
             return Ok(true);
         }
 
-        let wanted = self.enough.saturating_add(known.len());
-        let mut limit = u32::try_from(wanted).unwrap_or(u32::MAX);
-        let listed = loop {
-            match self.client.first_keys(self.name, self.tenant, limit).await {
-                Err(error) if error.reaction() == Reaction::TooLarge && limit > 1 => limit /= 2,
-                listed => break listed?,
-            }
-        };
-        let reaches_all_shards = listed.len() >= self.enough || listed.len() < limit as usize;
-
-        let mut ids = Vec::from_iter(listed.iter().map(|key| key.id));
+        let keys = self.list(self.enough.saturating_add(known.len())).await?;
+        let mut ids = Vec::from_iter(keys.iter().map(|key| key.id));
         // The known ids have just failed, so they come last.
         ids.sort_by_cached_key(|id| known.contains(id));
         ids.truncate(self.enough);
-        Ok(self.dry_run_matches_all(&ids).await? && reaches_all_shards)
+        self.dry_run_matches_all(&ids).await
+    }
+
+    /// Lists at least the `wanted` number of keys, or all of a smaller tenant.
+    async fn list(&self, wanted: usize) -> Result<Vec<Key>> {
+        let limit = u32::try_from(wanted).unwrap_or(u32::MAX);
+        match self.client.first_keys(self.name, self.tenant, limit).await {
+            Err(error) if error.reaction() == Reaction::TooLarge => {}
+            listed => return listed,
+        }
+
+        let mut request = PageRequest {
+            collection: self.name,
+            tenant: self.tenant,
+            after: None,
+            limit: limit.div_ceil(2),
+        };
+        let mut keys = Vec::new();
+        while keys.len() < wanted {
+            let page = match self.client.list_page(&request, false).await {
+                Err(error) if error.reaction() == Reaction::TooLarge && request.limit > 1 => {
+                    request.limit /= 2;
+                    continue;
+                }
+                page => page?,
+            };
+            keys.extend(page.keys().cloned());
+            if page.len() < request.limit as usize {
+                break;
+            }
+            request.after = keys.last().map(|key| key.id);
+        }
+        Ok(keys)
     }
 
     /// Sends the dry run of a deletion of these different ids. True if they all match, and no shard refuses.

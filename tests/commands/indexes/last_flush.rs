@@ -96,6 +96,8 @@ fn every_shard_survives_a_crash() {
         ("1.41.3", 10_000, 3, 7),
         // One deletion takes fewer objects than a flush names.
         ("1.41.3", 20, 16, 300),
+        // One page has fewer objects than a flush needs, and the job knows too few.
+        ("1.41.3", 20, 4, 50),
         ("1.38.11", 10_000, 3, 100),
     ] {
         let settings = Settings {
