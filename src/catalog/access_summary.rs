@@ -37,7 +37,7 @@ impl AccessSummary {
 
     /// True if there is nothing to restore.
     pub fn is_empty(&self) -> bool {
-        self.hashes.is_empty()
+        self.hashes.is_empty() && self.assignments == 0
     }
 
     /// True if the hashes are those of only some roles and users.
@@ -55,13 +55,14 @@ impl AccessSummary {
         self.roles == 1 && self.hashes.contains(&hash_of_built_in_role())
     }
 
-    /// The summary without the built-in [`METADATA_READER`]. `None` if only assignments remain, whose hashes it lacks.
-    pub fn without_built_in_role(&self) -> Option<Self> {
+    /// The summary without the built-in [`METADATA_READER`]. If only assignments remain, it has no hashes of them, and
+    /// shows no loss.
+    pub fn without_built_in_role(&self) -> Self {
         let mut rest = self.clone();
         if rest.hashes.remove(&hash_of_built_in_role()) {
             rest.roles = rest.roles.saturating_sub(1);
         }
-        (!rest.is_empty() || rest.assignments == 0).then_some(rest)
+        rest
     }
 
     /// True if a server with the `present` rules has lost all of the run's roles, or all of its users.
@@ -71,7 +72,7 @@ impl AccessSummary {
 
     /// What a server with the `present` rules has lost entirely: "roles", "users" or "roles and users".
     pub fn vanished_part(&self, present: &AccessRules) -> Option<&'static str> {
-        if self.is_empty() {
+        if self.hashes.is_empty() {
             return None;
         }
         if self.hashes.is_disjoint(&hashes_of_names(present))

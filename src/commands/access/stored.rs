@@ -166,7 +166,7 @@ pub(in crate::commands) fn access_summary_of_run(
     let of_file = || Some(AccessSummary::of(&read_document(run, storage).ok()?.access));
     match &run.access {
         Some(summary) if summary.may_count_built_in_role() => {
-            of_file().or_else(|| summary.without_built_in_role())
+            of_file().or_else(|| Some(summary.without_built_in_role()))
         }
         Some(summary) => Some(summary.clone()),
         None => of_file(),

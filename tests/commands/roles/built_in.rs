@@ -202,3 +202,22 @@ fn the_loss_of_a_custom_role_with_the_name_of_a_later_built_in_one_is_reported()
         assert_loss_is_reported_and_kept(&without_roles(OLD, &old), &backup);
     }
 }
+
+#[test]
+#[ignore = "thorough"]
+fn an_encrypted_run_with_only_assignments_beside_the_built_in_role_raises_no_alarm() {
+    let world = source(NEW);
+    let admin = json!({"roles": ["admin"], "groupType": "oidc"});
+    post(&world, "authz/groups/team/assign", &admin);
+    let backup = backup(&world, true);
+    world.run(&backup).succeeds();
+    // A summary that counts a role has no hashes of assignments.
+    edit_runs(&world, |summary| summary["hashes"] = json!([]), |_| {});
+    save_built_in_role(&world);
+
+    for words in [STATUS, &backup] {
+        let ended = world.run(words).succeeds();
+        assert!(!ended.has("not compared"), "{ended:#?}");
+        assert!(!ended.has("--new-keys-to"), "{ended:#?}");
+    }
+}
