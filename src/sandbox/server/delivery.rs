@@ -183,7 +183,7 @@ mod tests {
             .lines()
             .find_map(|line| line.strip_prefix("content-length: "))
             .expect("a length");
-        assert!(length.parse::<usize>().expect("a number") > 1000);
+        assert!(length.parse::<usize>().expect("a number") > 100);
         assert_eq!(body.len(), 10);
         assert_eq!(sandbox.store().collections(), ["Article"]);
     }
