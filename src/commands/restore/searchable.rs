@@ -215,6 +215,16 @@ impl IndexStageJob for RestoredObjects<'_> {
         self.member.archived_compression_training().map(Some)
     }
 
+    fn reload_thinned_tenants<'s>(
+        &'s self,
+        tenants: &'s BTreeSet<Tenant>,
+    ) -> OperationFuture<'s, ()> {
+        if !self.member.request.replace {
+            return Box::pin(async { Ok(()) });
+        }
+        self.member.target.reload_activated_tenants(tenants)
+    }
+
     fn also_checks_replicas_and_counts(&self) -> bool {
         true
     }

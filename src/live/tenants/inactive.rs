@@ -411,6 +411,23 @@ impl InactiveTenants {
         if !is_idle || !has_witness || !self.manages_tenant(tenant) {
             return Ok(());
         }
+        self.reload_under_lock(tenant).await
+    }
+
+    /// Deactivates and activates a managed tenant that the job has activated and not pinned, so that the server loads
+    /// it again. The caller must be its only user. Does nothing for any other tenant, or if an application has written
+    /// to this one.
+    pub async fn reload_if_activated(&self, tenant: &Tenant) -> Result<()> {
+        let activated = self.activated.lock().await;
+        let is_activated = activated.as_ref().is_some_and(|it| it.contains_key(tenant));
+        let is_pinned = self.existing.lock().pinned.contains(tenant);
+        if !is_activated || is_pinned || !self.manages_tenant(tenant) {
+            return Ok(());
+        }
+        self.reload_under_lock(tenant).await
+    }
+
+    async fn reload_under_lock(&self, tenant: &Tenant) -> Result<()> {
         let tenants = BTreeSet::from([tenant.clone()]);
         for status in [TenantStatus::Cold, TenantStatus::Hot] {
             self.activate_or_deactivate_tenants(&tenants, status)

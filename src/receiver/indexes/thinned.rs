@@ -92,6 +92,22 @@ impl Target<'_> {
         })
     }
 
+    /// Has the server load those of these tenants again that the job keeps inactive, and has activated for a check.
+    /// They take turns, so that those which identify the collection are never inactive together.
+    pub fn reload_activated_tenants<'s>(
+        &'s self,
+        tenants: &'s BTreeSet<Tenant>,
+    ) -> OperationFuture<'s, ()> {
+        Box::pin(async move {
+            let policy = self.session.context().policy;
+            for tenant in tenants {
+                let reload = || Box::pin(self.inactive.reload_if_activated(tenant));
+                policy.run("deactivate tenants", reload).await?;
+            }
+            Ok(())
+        })
+    }
+
     /// Lists the objects of these sorted tenants, which are active now, and makes sure that searches find them.
     async fn search_for_remaining_objects(&self, window: &[Tenant]) -> Result<()> {
         let tenants = BTreeSet::from_iter(window.iter().cloned());
@@ -105,18 +121,21 @@ impl Target<'_> {
             keys.set_version_of_keys(&page.keys, Version::Uncertain)?;
         }
 
-        let remaining = RemainingObjects(keys);
+        let remaining = RemainingObjects { target: self, keys };
         self.make_searchable_in_active_tenants(&remaining, &tenants)
             .await
     }
 }
 
 /// The keys of the objects that remain in some thinned tenants.
-struct RemainingObjects(Versions);
+struct RemainingObjects<'a> {
+    target: &'a Target<'a>,
+    keys: Versions,
+}
 
-impl IndexStageJob for RemainingObjects {
+impl IndexStageJob for RemainingObjects<'_> {
     fn written_keys(&self) -> OperationFuture<'_, &Versions> {
-        Box::pin(async { Ok(&self.0) })
+        Box::pin(async { Ok(&self.keys) })
     }
 
     /// False, so that no object is deleted for a repair: nothing here could write it again.
@@ -130,5 +149,12 @@ impl IndexStageJob for RemainingObjects {
 
     fn has_thinned_graphs(&self) -> bool {
         true
+    }
+
+    fn reload_thinned_tenants<'s>(
+        &'s self,
+        tenants: &'s BTreeSet<Tenant>,
+    ) -> OperationFuture<'s, ()> {
+        self.target.reload_activated_tenants(tenants)
     }
 }

@@ -67,6 +67,39 @@ fn a_replace_loads_a_thinned_tenant_again_before_it_searches() {
     assert_all_inactive(&world);
 }
 
+/// Asserts that the job has deactivated and activated a tenant of `name` right after the flush of its last repair.
+#[track_caller]
+pub(super) fn assert_reloaded_after_repair(world: &World, name: &str) {
+    let requests = world.sandbox.requests();
+    let repaired = requests.iter().rposition(|it| it.method == "PATCH");
+    let states = format!("/v1/schema/{name}/tenants");
+    let later = requests[repaired.unwrap()..].iter();
+    // Without the reload, the next round of searches would come first.
+    let before_reload = later
+        .skip_while(|it| !it.matches("DELETE", "/v1/batch/objects"))
+        .take_while(|it| !it.matches("PUT", &states));
+    let searches = before_reload.filter(|it| it.matches("POST", "/v1/graphql"));
+    assert_eq!(searches.count(), 0, "{requests:#?}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_replace_loads_a_thinned_tenant_again_after_a_repair() {
+    let world = with_tenants();
+    let restore = back_up(&world, "");
+    import(&world, "a", &[100, 101], &json!({"title": "later"}));
+    let missed = [sample_id("Article", 1, 3)];
+    world.store().unindex("Article", "a", &missed, None);
+    deactivate_all(&world);
+    let_writes_age(&world);
+    world
+        .run(&format!("{restore} --replace --force"))
+        .succeeds();
+    assert_reloaded_after_repair(&world, "Article");
+    assert_eq!(world.store().unfindable("Article"), []);
+    assert_all_inactive(&world);
+}
+
 #[test]
 fn a_filtered_clear_repairs_only_the_inactive_tenants_that_it_has_thinned() {
     let (world, clear) = with_missed_objects();
@@ -189,4 +222,12 @@ fn the_sync_after_a_killed_one_repairs_the_thinned_tenant() {
         assert_standby_is_inactive(&world);
         world.run(SYNC).succeeds();
     }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_sync_loads_a_thinned_tenant_again_after_a_repair() {
+    let world = with_outdated_standby(Activity::Cold);
+    world.run(SYNC).succeeds();
+    assert_reloaded_after_repair(&world, "Standby");
 }

@@ -68,6 +68,7 @@ fn a_copy_repairs_only_the_inactive_tenants_that_it_has_thinned() {
         let world = with_shrinking_source(Activity::Cold);
         world.run(&format!("{COPY} {flag}")).succeeds();
         assert_eq!(tenants_with_missed_objects(&world), ["b"], "{flag}");
+        super::thinned::assert_reloaded_after_repair(&world, "Copy");
         assert_target_follows_source(&world);
     }
 }

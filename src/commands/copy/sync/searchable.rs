@@ -1,12 +1,16 @@
 //! Gives the stage that checks the standby's indexes what it needs from a sync: the keys to check, and a record of the
 //! objects that the repair writes again.
 
+use std::collections::BTreeSet;
+
 use crate::commands::copy::changes::Comparison;
+use crate::commands::copy::sync::activation::tenant_names;
 use crate::commands::copy::sync::standby::Standby;
 use crate::listing::versions::{Version, Versions};
-use crate::model::Key;
+use crate::model::{Key, Tenant};
 use crate::receiver::IndexStageJob;
 use crate::session::OperationFuture;
+use crate::weaviate::TenantStatus;
 
 pub(super) struct SyncedObjects<'a> {
     pub standby: &'a Standby<'a>,
@@ -27,6 +31,21 @@ impl IndexStageJob for SyncedObjects<'_> {
 
     fn has_thinned_graphs(&self) -> bool {
         self.are_remaining
+    }
+
+    fn reload_thinned_tenants<'s>(
+        &'s self,
+        tenants: &'s BTreeSet<Tenant>,
+    ) -> OperationFuture<'s, ()> {
+        Box::pin(async move {
+            if self.are_remaining {
+                let names = tenant_names(tenants);
+                for status in [TenantStatus::Cold, TenantStatus::Hot] {
+                    self.standby.set_tenant_status(&names, status).await?;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Records the contents of objects that are about to be indexed again, so that the next scan accepts their new

@@ -60,6 +60,13 @@ pub(crate) trait IndexStageJob: Sync {
         false
     }
 
+    /// Has the server load those of these tenants again that the job may have thinned, and is going to deactivate. The
+    /// stage calls this between its rounds: a repair leaves deleted nodes too, and searches pass through those only
+    /// until the next load.
+    fn reload_thinned_tenants<'s>(&'s self, _: &'s BTreeSet<Tenant>) -> OperationFuture<'s, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// True if the stage `MakeSearchable` also checks the replicas of each tenant that it activates, and counts its
     /// objects.
     fn also_checks_replicas_and_counts(&self) -> bool {
@@ -322,6 +329,7 @@ impl<'a> MakeSearchableStage<'a> {
                 break;
             }
             self.searched.reset_for_tenants(tenants)?;
+            self.writer.reload_thinned_tenants(tenants).await?;
         }
         Ok(())
     }

@@ -6,16 +6,15 @@ use std::collections::BTreeSet;
 
 use super::StandbyUpdater;
 use super::order::sync_objects_in_window;
-use crate::commands::copy::sync::activation::{
-    ActivatedNames, Window, divide_into_windows, tenant_names,
-};
+use crate::commands::copy::sync::activation::{ActivatedNames, Window, divide_into_windows};
 use crate::commands::copy::sync::searchable::SyncedObjects;
 use crate::error::Result;
 use crate::listing::key_merge::KeyStream;
 use crate::listing::versions::{Versions, key_before_tenant};
 use crate::model::{Key, Tenant};
+use crate::receiver::IndexStageJob;
 use crate::recorded::notes::{REPLACES_A_JOB, RESUME_COUNT};
-use crate::weaviate::{CollectionIndexSettings, TenantStatus};
+use crate::weaviate::CollectionIndexSettings;
 
 /// Copies the changed objects to all standbys, and deletes the objects that their sources no longer have. The objects
 /// of one tenant are handled in all standbys together, because they may refer to each other.
@@ -90,18 +89,15 @@ impl StandbyUpdater<'_> {
         let standby = &self.standby;
         let thinned = self.thinned_tenants(window).await?;
         if !thinned.is_empty() {
-            // Searches pass through the deleted nodes of a graph only until its tenant is loaded again. So the check
-            // must see these tenants as applications will.
-            let names = tenant_names(&thinned);
-            for status in [TenantStatus::Cold, TenantStatus::Hot] {
-                standby.set_tenant_status(&names, status).await?;
-            }
             let remaining = SyncedObjects {
                 standby,
                 comparison: &self.copier.comparison,
                 keys: &standby.record.standby,
                 are_remaining: true,
             };
+            // Searches pass through the deleted nodes of a graph only until its tenant is loaded again. So the check
+            // must see these tenants as applications will.
+            remaining.reload_thinned_tenants(&thinned).await?;
             target
                 .make_searchable_in_active_tenants(&remaining, &thinned)
                 .await?;
