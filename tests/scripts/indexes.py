@@ -22,7 +22,7 @@ import numpy as np
 from command_line import common_parser
 from search_suite.servers import MEMORY_LIMIT_MIB, Servers
 
-TRAINING = "train the compression"
+TRAINING = "training the compression"
 # The vectors need 125 MiB, and a quarter of that with SQ.
 LARGE, LARGE_DIMENSIONS, LARGE_LIMIT_MIB = 16_000, 2_048, 170
 
@@ -101,15 +101,19 @@ class Scene:
         assert process.returncode in codes, f"`col {words.split()[0]}` ended with {process.returncode}: {text[-300:]}"
         return text
 
-    def kill_in_training(self, words):
-        """Returns whether the server was still training."""
+    def kill_in_training(self, words, to_train=1):
+        """Returns whether the server was still training some of the `to_train` shards."""
+        blocks_writes = self.servers.version() < (1, 40)
         with self.start(f"{words} -v") as process:
             try:
                 assert any(TRAINING in line for line in process.stdout), "the job has not trained"
                 while process.poll() is None:
                     shards = self.servers.shards("Target")
+                    trained = sum(it["compressed"] for it in shards)
                     is_busy = any(it["vectorIndexingStatus"] == "READONLY" for it in shards)
-                    if is_busy or any(it["compressed"] for it in shards):
+                    # From 1.40 on, a shard stays writable, so only a part of the trained shards shows a training.
+                    is_busy |= not blocks_writes and 0 < trained < to_train
+                    if is_busy or trained:
                         return is_busy
             finally:
                 process.kill()
@@ -159,7 +163,7 @@ def tenants(scene, job, is_killed):
         scene.servers.set_tenant("Source", name, "INACTIVE")
     words, facts = f"{scene.words(job)} --batch-size 200", ""
     if is_killed:
-        assert scene.kill_in_training(words), "the kill came after the training"
+        assert scene.kill_in_training(words, to_train=3), "the kill came after the training"
         facts = f"killed with the tenants {scene.tenants('Target')}"
     scene.run(words)
     assert scene.tenants("Target") == scene.tenants("Source"), scene.tenants("Target")

@@ -10,11 +10,13 @@ import contextlib
 import http.server
 import os
 import re
+import shutil
 import signal
 import ssl
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 from manual import ROOT
 
@@ -153,8 +155,8 @@ class Kubelet:
         """Returns the exit code."""
         name, variables = pod["metadata"]["name"], self.environment(pod, container)
         is_ours = "command" not in container
-        program = self.program if is_ours else self.api.programs / container["command"][0]
-        words = [self.api.programs / "bwrap", "--unshare-user", "--uid", "12345", "--gid", "12345", "--die-with-parent"]
+        program = self.program if is_ours else Path(shutil.which(container["command"][0]))
+        words = [shutil.which("bwrap"), "--unshare-user", "--uid", "12345", "--gid", "12345", "--die-with-parent"]
         words += ["--dev", "/dev", "--ro-bind", "/proc", "/proc", "--ro-bind", program, f"/usr/bin/{program.name}"]
         for folder in ("/lib", "/lib64", "/etc/ssl/certs"):
             words += ["--ro-bind-try", folder, folder]

@@ -3,7 +3,7 @@
 
 Each namespace has a quota and warns of pods below the "restricted" security standard; a warning is an error. `kubelet.py`
 runs the pods, so no image is built. conda-forge has the programs in `etcd`, `kubernetes-server`, `kubernetes-client`,
-`bubblewrap`, `jq` and `minio-server`.
+`bubblewrap`, `jq` and `minio-server`. They must be in PATH.
 """
 
 import concurrent.futures
@@ -53,8 +53,8 @@ kubectl() {
 class ApiServer:
     """Uses the three ports from `port` on."""
 
-    def __init__(self, programs, folder, port):
-        self.programs, self.folder, self.port = Path(programs), Path(folder), port
+    def __init__(self, folder, port):
+        self.folder, self.port = Path(folder), port
         self.certificate, self.kubeconfig = self.folder / "apiserver.crt", self.folder / "kubeconfig"
 
     def start(self, stack):
@@ -93,7 +93,7 @@ class ApiServer:
 
     def launch(self, stack, name, settings):
         flags = [f"--{flag}={value}" for flag, value in settings.items()]
-        stack.enter_context(started([self.programs / name, *flags], self.folder / f"{name}.log"))
+        stack.enter_context(started([name, *flags], self.folder / f"{name}.log"))
 
     def call(self, method, path, body=None):
         """Returns the parsed reply of the core API, or None if the thing does not exist."""
@@ -136,7 +136,7 @@ class Reader:
 
     def run(self, lines):
         """Returns the output of lines that must succeed."""
-        variables = {"PATH": f"{self.api.programs}:{os.environ['PATH']}", "HOME": self.api.folder}
+        variables = {"PATH": os.environ["PATH"], "HOME": self.api.folder}
         variables |= {"KUBECONFIG": self.api.kubeconfig}
         command = ["bash", "-c", SHELL + replaced(lines, self.words)]
         ended = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, text=True, check=False)
@@ -283,6 +283,7 @@ def start_weaviate(stack, binary, folder, port, key):
     server = Cluster(binary, folder, port, background_repair=True)
     server.nodes, server.settings, server.key = (1,), WITH_KEY if key else {}, key
     stack.enter_context(server)
+    must(server.port(1), "POST", "schema", {"class": "Article", "vectorizer": "none"}, key)
     objects = [{"class": "Article", "properties": {"title": f"number {n}"}, "vector": [1, n % 17, n]} for n in range(OBJECTS)]
     must(server.port(1), "POST", "batch/objects", {"objects": objects}, key)
     return server
@@ -292,7 +293,7 @@ def start_bucket(stack, api, port):
     """Returns the address of MinIO."""
     (api.folder / "store/my-bucket").mkdir(parents=True)
     settings = {"MINIO_ROOT_USER": "root", "MINIO_ROOT_PASSWORD": KEY, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
-    words = [api.programs / "minio", "server", api.folder / "store", "--address", f"127.0.0.1:{port}", "--certs-dir", api.folder / "certs"]
+    words = ["minio", "server", api.folder / "store", "--address", f"127.0.0.1:{port}", "--certs-dir", api.folder / "certs"]
     stack.enter_context(started(words, api.folder / "minio.log", settings | {"HOME": api.folder, "PATH": os.environ["PATH"]}))
     url = f"http://127.0.0.1:{port}"
     wait_until("MinIO does not start", lambda: Server(url).send("GET", "/minio/health/cluster")[0] == 200)
@@ -301,13 +302,10 @@ def start_bucket(stack, api, port):
 
 def main():
     parser = common_parser(__doc__)
-    parser.add_argument("--programs", help="the folder with the programs from conda-forge [default: that of kube-apiserver]")
     parser.add_argument("--only", choices=["key", "no-key"], help="the server that is backed up")
     options = parser.parse_args()
-    if not options.programs:
-        options.programs = Path(shutil.which("kube-apiserver") or parser.error("kube-apiserver is not in PATH")).parent
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        api, port = ApiServer(options.programs, folder, options.port), options.port
+        api, port = ApiServer(folder, options.port), options.port
         api.start(stack)
         # These keys are wrong, and the secret of the page replaces them. They keep a pod without it from asking a cloud.
         bucket = {"AWS_ENDPOINT_URL": start_bucket(stack, api, port + 3), "AWS_ACCESS_KEY_ID": "no", "AWS_SECRET_ACCESS_KEY": "no"}

@@ -5,6 +5,20 @@ from unittest import mock
 
 import weaviate
 from cluster import Cluster, call, must
+from weaviate.collections.collections.sync import _Collections
+
+
+def default_vector_index():
+    """Gives a schema that names no vector the index that it gets before Weaviate 1.40.
+
+    The pinned frameworks send such schemas, and a newer server would refuse all their objects.
+    """
+    create = _Collections.create_from_dict
+
+    def create_with_index(collections, config):
+        return create(collections, config if "vectorConfig" in config else {"vectorizer": "none"} | config)
+
+    return mock.patch.object(_Collections, "create_from_dict", create_with_index)
 
 
 @contextlib.contextmanager
@@ -15,7 +29,7 @@ def running(binary, folder, base, provider):
     cluster.settings = {"ENABLE_MODULES": "text2vec-ollama", "DISK_USE_READONLY_PERCENTAGE": 99, "RAFT_TIMEOUTS_MULTIPLIER": 1}
     # The client asks the package index for its newest version, and Haystack has no option against that.
     no_version_check = mock.patch("weaviate.connect.v4.ConnectionSync._check_package_version")
-    with cluster, no_version_check, contextlib.ExitStack() as clients:
+    with cluster, no_version_check, default_vector_index(), contextlib.ExitStack() as clients:
         yield Server(cluster, provider, clients)
 
 
