@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::sandbox::Store;
-
 #[derive(Debug, Clone, Default)]
 pub(in crate::sandbox) struct Rbac {
     /// The permissions of each role that is not built in.
@@ -25,20 +23,4 @@ pub(in crate::sandbox) struct DatabaseUser {
     pub(in crate::sandbox) is_active: bool,
     /// The expiry as the server lists it.
     pub(in crate::sandbox) expires_at: Option<String>,
-}
-
-impl Store {
-    /// Switches on RBAC and database users, with the licence that the expiry of a user needs.
-    pub fn enable_licence(&self) {
-        self.write().rbac.get_or_insert_default().has_licence = true;
-    }
-
-    /// Sets the expiry of a database user to a time in the form of RFC 3339, which may have passed. Does nothing if
-    /// there is no such user.
-    pub fn set_expiry(&self, user: &str, time: &str) {
-        let mut data = self.write();
-        if let Some(user) = data.rbac.as_mut().and_then(|it| it.users.get_mut(user)) {
-            user.expires_at = Some(time.to_owned());
-        }
-    }
 }

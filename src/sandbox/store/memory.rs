@@ -279,6 +279,20 @@ impl Store {
         self.write().rbac.get_or_insert_default();
     }
 
+    /// Switches on RBAC and database users, with the licence that the expiry of a user needs.
+    pub fn enable_licence(&self) {
+        self.write().rbac.get_or_insert_default().has_licence = true;
+    }
+
+    /// Sets the expiry of a database user to a time in the form of RFC 3339, which may have passed. Does nothing if
+    /// there is no such user.
+    pub fn set_expiry(&self, user: &str, time: &str) {
+        let mut data = self.write();
+        if let Some(user) = data.rbac.as_mut().and_then(|it| it.users.get_mut(user)) {
+            user.expires_at = Some(time.to_owned());
+        }
+    }
+
     /// The current key of a database user.
     pub fn key_of(&self, user: &str) -> Option<String> {
         let data = self.read();
