@@ -77,17 +77,24 @@ impl Cluster {
         definition["replicationConfig"] =
             json!({"factor": setup.factor, "deletionStrategy": setup.strategy});
         definition["multiTenancyConfig"] = json!({"enabled": setup.has_tenants});
-        store.create(&definition).unwrap();
-        for tenant in ["amber", "blue"] {
-            store.add_tenant("Article", tenant, Activity::Hot);
-        }
-        store.fill("Article", 60, 4, 1);
-        store.advance_clock(Duration::from_mins(10));
         let settings = || Settings {
             version: setup.version.to_owned(),
             graphql: setup.has_graphql,
             ..Settings::default()
         };
+        // A server creates the collection, so that it gets the defaults of this version.
+        let creator = World::over(settings(), store.node(1));
+        let reply = support::post(
+            creator.sandbox.addr(),
+            "/v1/schema",
+            &definition.to_string(),
+        );
+        assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
+        for tenant in ["amber", "blue"] {
+            store.add_tenant("Article", tenant, Activity::Hot);
+        }
+        store.fill("Article", 60, 4, 1);
+        store.advance_clock(Duration::from_mins(10));
         let front = if setup.is_balanced {
             store.balancer()
         } else {

@@ -83,6 +83,12 @@ impl DiffFixture {
         for name in NAMES {
             let mut definition = definition(name);
             definition["multiTenancyConfig"] = json!({"enabled": true});
+            // The recorded archives have these defaults of the servers before 1.41.
+            for vector in ["a", "rows"] {
+                let index = &mut definition["vectorConfig"][vector]["vectorIndexConfig"];
+                index["rq"] = json!({"rescoreLimit": 20});
+                index["sq"] = json!({"rescoreLimit": 20});
+            }
             store.create(&definition).unwrap();
             for tenant in ["a", "b", "empty"] {
                 store.add_tenant(name, tenant, Activity::Hot);
