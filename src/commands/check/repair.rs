@@ -39,6 +39,7 @@ use crate::session::facts::require_stage_result;
 use crate::session::question::{Question, Risk};
 use crate::session::server::Server;
 use crate::session::{self, ClaimedJob, OperationFuture, Outcome, Session};
+use crate::sync::Mutex;
 use crate::weaviate::{Client, CollectionSink, CollectionSource, Role};
 
 /// Runs `col check --repair` for one collection as a job, which has the server index again the objects that searches
@@ -89,6 +90,7 @@ pub(in crate::commands) fn repair_tenants_within_job<'a>(
             standby: None,
             follows_another: is_resumed || session.policy.progress.retries() > 0,
             is_first_scan: AtomicBool::new(true),
+            repaired: Mutex::default(),
         };
         repair_in_rounds(session, &plan, &mending).await
     })
@@ -257,6 +259,7 @@ impl Operation for RepairOperation<'_> {
             standby: self.standby.take(),
             follows_another: self.follows_another,
             is_first_scan: AtomicBool::new(true),
+            repaired: Mutex::default(),
         };
         let verb = Repair {
             session,

@@ -11,6 +11,7 @@ use crate::journal::JobFolder;
 use crate::live::indexes::{IndexCheck, Miss, RewrittenObjects, keys_of_misses};
 use crate::model::{Key, Tenant};
 use crate::session::OperationFuture;
+use crate::sync::Mutex;
 use crate::weaviate::Reindexer;
 
 /// The state with which one attempt of a repair has the server index objects again.
@@ -22,6 +23,8 @@ pub(super) struct Mending<'a> {
     /// True if an earlier attempt may have ended after it had objects indexed again, and before it flushed the indexes.
     pub follows_another: bool,
     pub is_first_scan: AtomicBool,
+    /// The inactive tenants that were repaired when they were last activated.
+    pub repaired: Mutex<BTreeSet<Tenant>>,
 }
 
 impl Mending<'_> {
@@ -58,6 +61,32 @@ impl Mending<'_> {
         self.repair_doubted_writes(check, &tenants).await?;
         check.await_queue_and_flush(&tenants).await?;
         check.search_again_after_indexing(&keys).await
+    }
+
+    /// Has the objects in traps indexed again, in those of these activated `tenants` that the last scan has repaired and
+    /// this one has not. Returns the number of such objects. Call this after the searches.
+    pub async fn repair_traps(
+        &self,
+        check: &IndexCheck<'_>,
+        tenants: &BTreeSet<Tenant>,
+    ) -> Result<u64> {
+        let mut now = check.take_repaired_tenants();
+        let due = &(tenants & &*self.repaired.lock()) - &now;
+        let keys = check.find_trapped_objects(&due).await?;
+        let mut count = 0;
+        if !keys.is_empty() {
+            self.record_intents_if_standby(&keys).await?;
+            count = check
+                .reindex_objects_without_checking(&self.reindexer, &keys)
+                .await?;
+            check.await_queue_and_flush(&due).await?;
+            now.append(&mut check.take_repaired_tenants());
+        }
+
+        let mut repaired = self.repaired.lock();
+        repaired.retain(|it| !tenants.contains(it));
+        repaired.extend(tenants & &now);
+        Ok(count as u64)
     }
 
     /// Repairs the objects in these `tenants` whose last write has an unknown outcome. Returns true if there were any.

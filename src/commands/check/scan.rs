@@ -290,6 +290,15 @@ impl<'a> Scan<'a> {
         // The listing skips a tenant that was deleted.
         self.retain_active_tenants(window).await?;
 
+        let is_activated =
+            |it: &Tenant| self.plan.to_activate.binary_search(&it.to_string()).is_ok();
+        if let Some(mending) = self.mending
+            && window.iter().any(is_activated)
+        {
+            let activated = BTreeSet::from_iter(window.clone());
+            self.report.mended += Box::pin(mending.repair_traps(&self.check, &activated)).await?;
+        }
+
         self.report.objects += self.check.checked_key_count() - before;
         for (index, count) in self.check.take_counts_without_vector() {
             *self.report.without_vector.entry(index).or_default() += count;

@@ -218,9 +218,9 @@ impl IndexStageJob for RestoredObjects<'_> {
     fn reload_thinned_tenants<'s>(
         &'s self,
         tenants: &'s BTreeSet<Tenant>,
-    ) -> OperationFuture<'s, ()> {
+    ) -> OperationFuture<'s, BTreeSet<Tenant>> {
         if !self.member.request.replace {
-            return Box::pin(async { Ok(()) });
+            return Box::pin(async { Ok(BTreeSet::new()) });
         }
         self.member.target.reload_activated_tenants(tenants)
     }

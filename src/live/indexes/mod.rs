@@ -232,6 +232,8 @@ pub(crate) struct IndexCheck<'a> {
     pub flush_ids: Arc<FlushIds>,
     /// The tenants whose last flush was refused.
     unflushed: Mutex<BTreeSet<Tenant>>,
+    /// The tenants in which objects were indexed again.
+    repaired: Mutex<BTreeSet<Tenant>>,
     /// Counts the objects that the check has indexed again, if a job reports them.
     pub rewritten: Option<Arc<RewrittenObjects>>,
     /// For each vector index, the number of checked objects that have no such vector.
@@ -276,6 +278,7 @@ impl<'a> IndexCheck<'a> {
             are_batches_flushed: false,
             flush_ids: Arc::default(),
             unflushed: Mutex::default(),
+            repaired: Mutex::default(),
             rewritten: None,
             without_vector: Mutex::default(),
             probes: Mutex::default(),
@@ -304,6 +307,11 @@ impl<'a> IndexCheck<'a> {
     /// For each vector index, the number of objects without such a vector that were checked since the last call.
     pub fn take_counts_without_vector(&self) -> BTreeMap<Index, u64> {
         std::mem::take(&mut self.without_vector.lock())
+    }
+
+    /// The tenants in which objects were indexed again since the last call.
+    pub fn take_repaired_tenants(&self) -> BTreeSet<Tenant> {
+        std::mem::take(&mut self.repaired.lock())
     }
 
     /// Makes the progress display of the index check continue from `done` of `total` objects.
@@ -470,6 +478,9 @@ impl<'a> IndexCheck<'a> {
         let mut done = Vec::new();
         let outcome = self.reindex_in_batches(reindexer, keys, &mut done).await;
         self.flush_ids.remember(&done, self.indexes.shards);
+        self.repaired
+            .lock()
+            .extend(done.iter().map(|key| key.tenant.clone()));
         if let Some(rewritten) = self.rewritten.as_ref()
             && !done.is_empty()
         {

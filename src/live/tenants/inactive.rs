@@ -415,16 +415,17 @@ impl InactiveTenants {
     }
 
     /// Deactivates and activates a managed tenant that the job has activated and not pinned, so that the server loads
-    /// it again. The caller must be its only user. Does nothing for any other tenant, or if an application has written
-    /// to this one.
-    pub async fn reload_if_activated(&self, tenant: &Tenant) -> Result<()> {
+    /// it again. The caller must be its only user. Returns false for any other tenant. A tenant to which an
+    /// application has written stays loaded.
+    pub async fn reload_if_activated(&self, tenant: &Tenant) -> Result<bool> {
         let activated = self.activated.lock().await;
         let is_activated = activated.as_ref().is_some_and(|it| it.contains_key(tenant));
         let is_pinned = self.existing.lock().pinned.contains(tenant);
         if !is_activated || is_pinned || !self.manages_tenant(tenant) {
-            return Ok(());
+            return Ok(false);
         }
-        self.reload_under_lock(tenant).await
+        self.reload_under_lock(tenant).await?;
+        Ok(true)
     }
 
     async fn reload_under_lock(&self, tenant: &Tenant) -> Result<()> {

@@ -93,18 +93,21 @@ impl Target<'_> {
     }
 
     /// Has the server load those of these tenants again that the job keeps inactive, and has activated for a check.
-    /// They take turns, so that those which identify the collection are never inactive together.
+    /// Returns them. They take turns, so that those which identify the collection are never inactive together.
     pub fn reload_activated_tenants<'s>(
         &'s self,
         tenants: &'s BTreeSet<Tenant>,
-    ) -> OperationFuture<'s, ()> {
+    ) -> OperationFuture<'s, BTreeSet<Tenant>> {
         Box::pin(async move {
             let policy = self.session.context().policy;
+            let mut reloaded = BTreeSet::new();
             for tenant in tenants {
                 let reload = || Box::pin(self.inactive.reload_if_activated(tenant));
-                policy.run("deactivate tenants", reload).await?;
+                if policy.run("deactivate tenants", reload).await? {
+                    reloaded.insert(tenant.clone());
+                }
             }
-            Ok(())
+            Ok(reloaded)
         })
     }
 
@@ -154,7 +157,7 @@ impl IndexStageJob for RemainingObjects<'_> {
     fn reload_thinned_tenants<'s>(
         &'s self,
         tenants: &'s BTreeSet<Tenant>,
-    ) -> OperationFuture<'s, ()> {
+    ) -> OperationFuture<'s, BTreeSet<Tenant>> {
         self.target.reload_activated_tenants(tenants)
     }
 }

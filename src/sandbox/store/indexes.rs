@@ -55,6 +55,15 @@ impl Store {
         });
     }
 
+    /// Makes a search without a filter find only these objects if its nearest one is among them. Any other search finds
+    /// them too. Writing an object again frees it.
+    pub fn trap(&self, collection: &str, tenant: &str, ids: &[Uuid]) {
+        self.edit_holes(collection, tenant, ids, |holes| {
+            holes.is_on_island = true;
+            holes.is_in_trap = true;
+        });
+    }
+
     /// Trains PQ and SQ in every active tenant that has a vector, as an application's update of the definition does.
     pub fn train(&self, collection: &str) {
         if let Some(class) = self.write().class_mut(collection) {

@@ -55,7 +55,9 @@ impl NearVector {
         if allowed.is_none() && measured.iter().any(|(_, (_, it))| it.holes.is_on_island) {
             let (_, (_, nearest)) = measured[0];
             let ends_on_island = nearest.holes.is_on_island || nearest.holes.leads_to_island;
-            measured.retain(|(_, (_, it))| it.holes.is_on_island == ends_on_island);
+            measured.retain(|(_, (_, it))| {
+                it.holes.is_in_trap || it.holes.is_on_island == ends_on_island
+            });
         }
         if index["vectorIndexType"] == "hfresh" && allowed.is_none() {
             // It chooses this many candidates by their quantized vectors, in which near-duplicates are equal.

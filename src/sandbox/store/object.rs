@@ -51,6 +51,8 @@ pub(in crate::sandbox) struct Holes {
     pub is_cut_off: bool,
     /// True if the graph leads to it only from its island. Writing it again moves it off the island.
     pub is_on_island: bool,
+    /// True if it is on an island that the rest of the graph leads to.
+    pub is_in_trap: bool,
     /// True if a search near it ends on the island, if there is one, however often it is written.
     pub leads_to_island: bool,
     /// Changes with the vectors and coordinates, like the server's internal id.

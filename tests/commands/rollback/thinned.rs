@@ -231,3 +231,26 @@ fn a_sync_loads_a_thinned_tenant_again_after_a_repair() {
     world.run(SYNC).succeeds();
     assert_reloaded_after_repair(&world, "Standby");
 }
+
+#[test]
+#[ignore = "thorough"]
+fn a_trap_that_a_repair_leaves_is_repaired_too() {
+    for name in ["Article", "Standby"] {
+        let (world, words) = match name {
+            "Article" => with_missed_objects(),
+            _ => (with_outdated_standby(Activity::Cold), SYNC.to_owned()),
+        };
+        let store = world.store().clone();
+        // The wide search of a check starts from another object, and reaches these two.
+        let trapped = [9, 12].map(|at| sample_id("Article", 1, at));
+        world.at_request(2, ("PATCH", "/v1/objects"), move || {
+            store.trap(name, "a", &trapped);
+        });
+        world.run(&words).succeeds();
+        for id in trapped {
+            let path = format!("/v1/objects/{name}/{id}");
+            assert_eq!(world.sandbox.count("PATCH", &path), 2, "{name}");
+        }
+        assert_reloaded_after_repair(&world, name);
+    }
+}

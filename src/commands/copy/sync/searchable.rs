@@ -36,15 +36,16 @@ impl IndexStageJob for SyncedObjects<'_> {
     fn reload_thinned_tenants<'s>(
         &'s self,
         tenants: &'s BTreeSet<Tenant>,
-    ) -> OperationFuture<'s, ()> {
+    ) -> OperationFuture<'s, BTreeSet<Tenant>> {
         Box::pin(async move {
-            if self.are_remaining {
-                let names = tenant_names(tenants);
-                for status in [TenantStatus::Cold, TenantStatus::Hot] {
-                    self.standby.set_tenant_status(&names, status).await?;
-                }
+            if !self.are_remaining {
+                return Ok(BTreeSet::new());
             }
-            Ok(())
+            let names = tenant_names(tenants);
+            for status in [TenantStatus::Cold, TenantStatus::Hot] {
+                self.standby.set_tenant_status(&names, status).await?;
+            }
+            Ok(tenants.clone())
         })
     }
 

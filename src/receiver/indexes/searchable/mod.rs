@@ -60,11 +60,14 @@ pub(crate) trait IndexStageJob: Sync {
         false
     }
 
-    /// Has the server load those of these tenants again that the job may have thinned, and is going to deactivate. The
-    /// stage calls this between its rounds: a repair leaves deleted nodes too, and searches pass through those only
-    /// until the next load.
-    fn reload_thinned_tenants<'s>(&'s self, _: &'s BTreeSet<Tenant>) -> OperationFuture<'s, ()> {
-        Box::pin(async { Ok(()) })
+    /// Has the server load those of these tenants again that the job may have thinned, and is going to deactivate.
+    /// Returns them. The stage calls this between its rounds: a repair leaves deleted nodes too, and searches pass
+    /// through those only until the next load.
+    fn reload_thinned_tenants<'s>(
+        &'s self,
+        _: &'s BTreeSet<Tenant>,
+    ) -> OperationFuture<'s, BTreeSet<Tenant>> {
+        Box::pin(async { Ok(BTreeSet::new()) })
     }
 
     /// True if the stage `MakeSearchable` also checks the replicas of each tenant that it activates, and counts its
@@ -265,6 +268,7 @@ impl<'a> MakeSearchableStage<'a> {
         let progress = &target.session.policy.progress;
         let mut may_repeat = true;
         let mut rounds = RepairRounds::default();
+        let mut reloaded = BTreeSet::new();
         let done = self.done;
 
         // A repair can make other objects unreachable in a graph index, so only a round without repairs counts.
@@ -303,6 +307,10 @@ impl<'a> MakeSearchableStage<'a> {
                 );
             }
 
+            let mut repaired = self.check.take_repaired_tenants();
+            is_changed |= Box::pin(self.repair_traps(&(&reloaded - &repaired))).await?;
+            repaired.append(&mut self.check.take_repaired_tenants());
+
             let is_stable = self.result.mended == mended;
             let is_last = self.check.split_tenant_count() == split
                 && (is_stable
@@ -329,7 +337,8 @@ impl<'a> MakeSearchableStage<'a> {
                 break;
             }
             self.searched.reset_for_tenants(tenants)?;
-            self.writer.reload_thinned_tenants(tenants).await?;
+            repaired.retain(|it| tenants.contains(it));
+            reloaded = self.writer.reload_thinned_tenants(&repaired).await?;
         }
         Ok(())
     }

@@ -119,6 +119,29 @@ impl MakeSearchableStage<'_> {
         Ok(is_changed)
     }
 
+    /// Has the objects in the traps of these tenants indexed again. The tenants must have been loaded again after their
+    /// last repair. Returns true if there were any.
+    pub(super) async fn repair_traps(&mut self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let target = self.target;
+        let check = &self.check;
+        let keys = check.find_trapped_objects(tenants).await?;
+        if keys.is_empty() {
+            return Ok(false);
+        }
+        let same = || target.guard.require_same_collection();
+        check.live.policy.run("check the collection", same).await?;
+
+        self.searched.reset_for_tenants(tenants)?;
+        self.announce_reindexing_and_activate_tenants(&keys).await?;
+        let reindexer = &target.indexing.reindexer;
+        let count = check
+            .reindex_objects_without_checking(reindexer, &keys)
+            .await?;
+        check.wait_for_indexing_queue(tenants).await?;
+        self.result.mended += count as u64;
+        Ok(true)
+    }
+
     /// Repairs the objects that one search has missed or found absent, and adds the outcome to the result. Missed
     /// objects are indexed again. If the job has created the target and no application uses it, objects that stay
     /// missed, or that a restart of the server may have lost, are written again from the source.
