@@ -8,25 +8,20 @@
 //! Writing a missed object again only moves it to the island. So the repair writes the objects of the island again,
 //! until none of them is left in an upper layer. [`GraphDoubt`] says how hard a check looks for the missed objects.
 //!
-//! The repair of a tenant that has lost most of its objects can leave a *trap*: an island that the other objects lead
-//! to, and that no search leaves. It shows only once the tenant is loaded again, and all its objects are written again.
-//!
-//! Only this module decides which objects form an island.
+//! Only this module decides which objects form an island. `traps` has those that the rest of the graph leads to.
 
 use std::collections::{BTreeSet, HashSet};
 
 use crate::error::Result;
 use crate::live::indexes::{IndexCheck, Miss, keys_of_misses};
-use crate::model::{Key, ObjectId, Tenant};
+use crate::model::{Key, ObjectId};
 use crate::session::OperationFuture;
-use crate::weaviate::{Embedding, Reindexer};
+use crate::weaviate::{Embedding, Index, Reindexer};
 
 /// In a large graph that may have an island, one of this many objects is searched for by its own vector.
 const OBJECTS_PER_SAMPLE: usize = 100;
 /// The number of objects of a tenant from whose vectors a repair looks for islands at one time.
 const STARTS: usize = 8;
-/// The number of objects of a tenant from whose vectors a check looks for traps.
-const STARTS_FOR_TRAPS: usize = 32;
 /// How often a repair writes the objects of islands again. Some return to an island each time, while it still exists.
 const MAX_ISLAND_REPAIRS: usize = 8;
 
@@ -59,30 +54,18 @@ impl GraphDoubt {
 /// A callback that receives the sorted keys of an island's objects before they are indexed again.
 pub(crate) type BeforeRewrite<'a, 'f> = &'a (dyn Fn(Vec<Key>) -> OperationFuture<'f, ()> + Sync);
 
-/// Tells the objects to repair from all that each of several searches in one graph has reached, and the number of
+/// The objects on islands, given all that each of several searches in one graph has reached. `large` is the number of
 /// results from which a search may have been ended by its limit.
-type IslandRule = fn(&[HashSet<ObjectId>], usize) -> HashSet<ObjectId>;
-
-/// The [`IslandRule`] for all that the searches with too few results have reached. The search that reaches the most has
-/// started outside of the islands. A result may differ a little because applications write.
-fn objects_in_traps(reached: &[HashSet<ObjectId>], large: usize) -> HashSet<ObjectId> {
-    let most = reached.iter().map(HashSet::len).max().unwrap_or(0);
-    let is_trapped = |it: &&HashSet<ObjectId>| it.len() < large && it.len() * 100 < most * 99;
-    reached
-        .iter()
-        .filter(is_trapped)
-        .flatten()
-        .copied()
-        .collect()
-}
-
-/// The [`IslandRule`] for what only the searches with too few results have reached. Those results also have the objects
-/// of the other shards.
+///
+/// The search that reaches the most has started outside of the islands. A result also has the objects of the other
+/// shards, and may differ a little because applications write.
 fn objects_on_islands(reached: &[HashSet<ObjectId>], large: usize) -> HashSet<ObjectId> {
-    match reached.iter().max_by_key(|it| it.len()) {
-        Some(most) => &objects_in_traps(reached, large) - most,
-        None => HashSet::new(),
-    }
+    let Some(most) = reached.iter().max_by_key(|it| it.len()) else {
+        return HashSet::new();
+    };
+    let is_trapped = |it: &&HashSet<ObjectId>| it.len() < large && it.len() * 100 < most.len() * 99;
+    let trapped = reached.iter().filter(is_trapped);
+    trapped.flat_map(|it| it - most).collect()
 }
 
 impl IndexCheck<'_> {
@@ -118,65 +101,22 @@ impl IndexCheck<'_> {
     /// The objects on the islands in which a search ends for the vector of one of these sorted `keys`. Only some keys
     /// of each tenant are tried.
     async fn find_islands(&self, keys: &[Key]) -> Result<BTreeSet<Key>> {
-        self.search_for_islands(keys, STARTS, objects_on_islands)
-            .await
-    }
-
-    /// The sorted keys of the objects in the traps of these tenants, which were loaded again after their last repair.
-    pub async fn find_trapped_objects(&self, tenants: &BTreeSet<Tenant>) -> Result<Vec<Key>> {
-        let mut found = Vec::new();
-        let limit = STARTS_FOR_TRAPS.min(self.max_search_results());
-        for tenant in tenants {
-            let server = self.live.server_handle();
-            let mut starts = server
-                .first_keys(&self.live.name, tenant, limit as u32)
-                .await?;
-            starts.sort();
-            found.extend(
-                self.search_for_islands(&starts, limit, objects_in_traps)
-                    .await?,
-            );
-        }
-        Ok(found)
-    }
-
-    /// Searches for the vectors of at most `most` of these sorted `keys` in each tenant, and applies `rule` to the
-    /// results.
-    async fn search_for_islands(
-        &self,
-        keys: &[Key],
-        most: usize,
-        rule: IslandRule,
-    ) -> Result<BTreeSet<Key>> {
         let mut found = BTreeSet::new();
         for keys in keys
             .chunk_by(|one, two| one.tenant == two.tenant)
             .collect::<Vec<_>>()
         {
-            let starts = keys.iter().step_by(keys.len().div_ceil(most));
-            let mut stored = self.new_stored_object_reader(starts.cloned().collect());
-            let mut objects = Vec::new();
-            while let Some(mut some) = stored.next().await? {
-                objects.append(&mut some);
-            }
-            for index in self.lossless_graph_indexes() {
-                let mut vectors: Vec<Embedding> = objects
-                    .iter()
-                    .filter_map(|it| it.values.get(&index).cloned())
-                    .filter(Embedding::is_finite)
-                    .collect();
-                // The searches for all of them may end on an island, but hardly one for the opposite vector too.
-                let opposite = vectors.first().map(|vector| Embedding {
-                    numbers: vector.numbers.iter().map(|number| -number).collect(),
-                    row_length: vector.row_length,
-                });
-                vectors.extend(opposite);
+            let starts = keys.iter().step_by(keys.len().div_ceil(STARTS));
+            for (index, vectors) in self
+                .vectors_to_start_from(starts.cloned().collect())
+                .await?
+            {
                 for node in self.live.client.replica_search_clients(&self.live.name) {
                     let mut reached = Vec::new();
                     for vector in &vectors {
                         reached.extend(self.ids_reached(node, &keys[0], &index, vector).await?);
                     }
-                    let ids = rule(&reached, self.large_graph_size());
+                    let ids = objects_on_islands(&reached, self.large_graph_size());
                     found.extend(
                         ids.into_iter()
                             .map(|id| Key::of(id).in_tenant(&keys[0].tenant)),
@@ -186,6 +126,35 @@ impl IndexCheck<'_> {
         }
         Ok(found)
     }
+
+    /// For each graph that must lead to every object, the vectors of the objects with these `keys` of one tenant,
+    /// and one more that is far from them.
+    pub(super) async fn vectors_to_start_from(
+        &self,
+        keys: BTreeSet<Key>,
+    ) -> Result<Vec<(Index, Vec<Embedding>)>> {
+        let mut stored = self.new_stored_object_reader(keys);
+        let mut objects = Vec::new();
+        while let Some(mut some) = stored.next().await? {
+            objects.append(&mut some);
+        }
+        let mut starts = Vec::new();
+        for index in self.lossless_graph_indexes() {
+            let mut vectors: Vec<Embedding> = objects
+                .iter()
+                .filter_map(|it| it.values.get(&index).cloned())
+                .filter(Embedding::is_finite)
+                .collect();
+            // The searches for all of them may end on an island, but hardly one for the opposite vector too.
+            let opposite = vectors.first().map(|vector| Embedding {
+                numbers: vector.numbers.iter().map(|number| -number).collect(),
+                row_length: vector.row_length,
+            });
+            vectors.extend(opposite);
+            starts.push((index, vectors));
+        }
+        Ok(starts)
+    }
 }
 
 #[cfg(test)]
@@ -193,13 +162,6 @@ mod tests {
     use std::ops::Range;
 
     use super::*;
-
-    #[test]
-    fn a_trap_is_all_that_a_search_with_few_results_reaches() {
-        let ids = |end: u128| HashSet::from_iter((0..end).map(ObjectId::from_u128));
-        assert_eq!(objects_in_traps(&[ids(40), ids(14)], 900), ids(14));
-        assert_eq!(objects_in_traps(&[ids(40), ids(40)], 900), ids(0));
-    }
 
     #[test]
     fn an_island_is_what_only_a_search_with_few_results_reaches() {

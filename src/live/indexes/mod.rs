@@ -17,6 +17,7 @@ mod rewritten;
 mod searches;
 mod training;
 mod training_sink;
+mod traps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -254,3 +254,30 @@ fn a_trap_that_a_repair_leaves_is_repaired_too() {
         assert_reloaded_after_repair(&world, name);
     }
 }
+
+#[test]
+#[ignore = "thorough"]
+fn the_inserts_of_an_application_are_not_taken_for_a_trap() {
+    let (world, clear) = with_missed_objects();
+    let model = world
+        .store()
+        .object("Article", "a", sample_id("Article", 1, 6));
+    let model = model.unwrap();
+    // The application adds an object at each search.
+    for number in 1..200 {
+        let store = world.store().clone();
+        let object = (*model).clone();
+        world.at_request(number, ("POST", "/v1/graphql"), move || {
+            if store.unfindable("Article").len() == 1 {
+                let id = sample_id("Later", 1, number as usize);
+                let vector = Some([number as f32, 1.0, 2.0, 3.0].into());
+                let mut object = object;
+                object.vector = vector;
+                store.put("Article", "a", id, Some(object));
+            }
+        });
+    }
+    world.run(&clear).succeeds();
+    assert!(world.store().count("Article") > 29 + 10);
+    assert_eq!(world.sandbox.count("PATCH", "/v1/objects"), 2);
+}

@@ -296,8 +296,12 @@ impl<'a> MakeSearchableStage<'a> {
 
             let split = self.check.split_tenant_count();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
+            let mut repaired = BTreeSet::new();
             if self.writer.has_thinned_graphs() || target.needs_search_check()? {
                 is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
+                repaired = self.check.take_repaired_tenants();
+                is_changed |= Box::pin(self.repair_traps(&(&reloaded - &repaired))).await?;
+                repaired.append(&mut self.check.take_repaired_tenants());
                 let left = self.result.still_missed() - before.still_missed();
                 rounds.show(
                     target.session,
@@ -306,10 +310,6 @@ impl<'a> MakeSearchableStage<'a> {
                     left,
                 );
             }
-
-            let mut repaired = self.check.take_repaired_tenants();
-            is_changed |= Box::pin(self.repair_traps(&(&reloaded - &repaired))).await?;
-            repaired.append(&mut self.check.take_repaired_tenants());
 
             let is_stable = self.result.mended == mended;
             let is_last = self.check.split_tenant_count() == split
