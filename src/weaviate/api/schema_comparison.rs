@@ -65,6 +65,42 @@ impl SettingDifference {
         self.two.is_null() && settings::only_tunes_speed(&self.path, &self.one)
     }
 
+    /// True if only the second definition has a named vector, or has any at all.
+    pub(crate) fn adds_named_vectors(&self) -> bool {
+        self.one.is_null() && self.setting_names() == ["vectorConfig"]
+    }
+
+    /// True if only the second definition has the setting, and it is known to give queries other results.
+    pub(crate) fn is_new_and_changes_results(&self) -> bool {
+        let removal = SettingDifference {
+            path: self.path.clone(),
+            one: self.two.clone(),
+            two: Value::Null,
+        };
+        self.one.is_null()
+            && self.two != false
+            && (removal.permanently_changes_query_results()
+                || self.path.ends_with("/tokenizerUserDict"))
+    }
+
+    /// True if an upgrade of the server may have made the second definition from the first. An upgrade drops tuning,
+    /// and adds settings with defaults that turn nothing on.
+    pub(crate) fn may_come_from_upgrade(&self) -> bool {
+        const SET_ONLY_BY_USERS: [&str; 4] = [
+            "description",
+            "moduleConfig",
+            "stopwordPresets",
+            "stopwords",
+        ];
+        let names = self.setting_names();
+        let is_chosen = self.added_property().is_some()
+            || self.adds_named_vectors()
+            || self.two["enabled"] == true
+            || self.is_new_and_changes_results()
+            || names.iter().any(|it| SET_ONLY_BY_USERS.contains(it));
+        self.one.is_null() && !is_chosen || self.is_dropped_tuning()
+    }
+
     /// Takes the settings out of `differences` that the server has dropped without harm, and returns the warning about them.
     pub(crate) fn take_dropped_tuning_as_warning(
         differences: &mut Vec<SettingDifference>,

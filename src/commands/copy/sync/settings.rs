@@ -259,16 +259,10 @@ impl Schemas<'_> {
 
         let mut changed = definition_holds(&before, &now)?;
         // An upgrade of the server adds settings, too, so a new one counts only if it is known to matter.
-        let matters = |it: &SettingDifference| {
-            it.one.is_null()
-                && it.two != false
-                && (reversed(it).permanently_changes_query_results()
-                    || it.path.ends_with("/tokenizerUserDict"))
-        };
         changed.extend(
             definitions_match(&before, &now)?
                 .into_iter()
-                .filter(matters),
+                .filter(SettingDifference::is_new_and_changes_results),
         );
         changed.retain(|it| {
             it.added_property().is_none()
