@@ -331,9 +331,9 @@ impl<'a, M: Supplier> Receiver<'a, M> {
             }
             Stage::Settle => {
                 let command = |tenant: &Tenant| member.merge_command_for_hint(tenant);
-                target
-                    .warn_of_missing_references(facts.result_of_create_stage()?, &command)
-                    .await?;
+                let made = facts.result_of_create_stage()?;
+                target.warn_of_missing_references(made, &command).await?;
+                Box::pin(target.list_kept_restored_objects(made, &command)).await?;
                 self.set_final_tenant_states(member, facts).await?;
             }
             Stage::Release => {
@@ -414,10 +414,18 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         let mut notes = Vec::new();
         for one in &*self.finished.lock() {
             verdict = verdict.max(one.verdict);
-            notes.extend(one.notes.iter().map(|note| match self.members.len() {
-                1 => note.clone(),
-                _ => format!("`{}`: {note}", one.name),
-            }));
+            let target = self.targets().find(|it| it.name == one.name);
+            let change =
+                target.and_then(|it| it.guard.current_identity_marks().changed_schema_note());
+            notes.extend(
+                one.notes
+                    .iter()
+                    .chain(&change)
+                    .map(|note| match self.members.len() {
+                        1 => note.clone(),
+                        _ => format!("`{}`: {note}", one.name),
+                    }),
+            );
         }
         Summary {
             verdict,

@@ -130,6 +130,7 @@ pub(crate) use target_setup::life_cycle::{
     refuse_targets_used_through_alias, restart_confirmation_questions, undo_earlier_activations,
     undo_earlier_nudges_and_activations,
 };
+pub(crate) use target_setup::terms::target_terms;
 pub(crate) use writing::dangling_references::{DanglingReferenceFinder, dangling_references_note};
 pub(crate) use writing::direct_batch::{IncompleteObjects, write_page_with_retries};
 use writing::early_references::EarlyReferences;

@@ -99,8 +99,9 @@ const ROWS: [Row; 19] = [
         reach: target_dropped,
         says: "error: collection `Copy` was deleted and re-created after the start of the job\n  \
                kept: the job stopped when it noticed this\n  \
-               hint: if somebody deleted it, the server may have re-created it for this job's writes; \
-               if it holds nothing else, delete it and start over with --restart\n",
+               hint: to keep what the collection holds and add the missing objects, run `elysiactl jobs cancel JOB --state-dir STATE`, \
+               and repeat the restore with --merge --on-conflict skip --force-schema; \
+               if the server has re-created it for this job's writes, and it holds nothing else, delete it and start over with --restart\n",
     },
     Row {
         code: 8,

@@ -7,9 +7,10 @@ use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::{Identity, Member};
 use crate::live::identity::{
-    IdentityMarks, IsSameCollection, Resumption, cannot_continue_error, decide_whether_job_resumes,
-    holds_only_unfinished_batches, identify_collection, identify_collection_activating_tenants,
-    moved_flag_vouches, record_moved_source_address, state_with_source_as_target,
+    IdentityMarks, IsSameCollection, Resumption, TargetTerms, cannot_continue_error,
+    decide_whether_job_resumes, holds_only_unfinished_batches, identify_collection,
+    identify_collection_activating_tenants, identify_despite_schema_change, moved_flag_vouches,
+    record_moved_source_address, state_with_source_as_target,
 };
 use crate::live::obligations::{self, blocked_writes};
 use crate::live::source::Inactive;
@@ -149,8 +150,21 @@ pub(super) async fn check_dry_run_resumable(
     let policy = session.context().policy;
     let is_continued = earlier.will_be_resumed();
     let (folder, state) = earlier.folder_and_state();
-    let check = async |client: &Client, name: &CollectionName, marks: IdentityMarks| {
-        match identify_collection(&policy, client, name, &marks).await? {
+    let check = async |client: &Client,
+                       name: &CollectionName,
+                       mut marks: IdentityMarks,
+                       terms: Option<TargetTerms>| {
+        let same = match terms.map(|it| it.tolerance) {
+            Some(tolerance) => {
+                marks.forget_schema_beyond(tolerance)?;
+                identify_despite_schema_change(&policy, client, name, &marks, tolerance).await?
+            }
+            None => {
+                marks.accepted = None;
+                identify_collection(&policy, client, name, &marks).await?
+            }
+        };
+        match same {
             IsSameCollection::No(why) if marks.has_any_mark() => {
                 Err(cannot_continue_error(state, &why))
             }
@@ -163,21 +177,14 @@ pub(super) async fn check_dry_run_resumable(
         let source = &request.collection;
         let target = &request.name;
         if is_continued {
-            check(
-                &ends.source,
-                source,
-                IdentityMarks::read_for_copy_source(folder, source)?,
-            )
-            .await?;
+            let marks = IdentityMarks::read_for_copy_source(folder, source)?;
+            check(&ends.source, source, marks, None).await?;
         }
         // A restart deletes the target that the job has created.
         if is_continued || !state.spec.identity.merge && planned.target.collection_exists() {
-            check(
-                &ends.target,
-                target,
-                IdentityMarks::read(folder, state, target)?,
-            )
-            .await?;
+            let marks = IdentityMarks::read(folder, state, target)?;
+            let terms = is_continued.then(|| planned.target.rules.target_terms(state));
+            check(&ends.target, target, marks, terms.flatten()).await?;
         }
     }
     if is_continued {

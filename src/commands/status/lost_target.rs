@@ -6,10 +6,12 @@ use super::finding::Finding;
 use super::server::ServerState;
 use crate::journal::{State, StateDir};
 use crate::live::identity::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, identify_without_retries, was_recreated,
+    IdentityDoubt, IdentityMarks, IsSameCollection, SchemaChange, identify_without_retries,
+    was_recreated,
 };
 use crate::model::CollectionName;
 use crate::printed::{self, Flag, PrintedCommand};
+use crate::receiver::target_terms;
 use crate::recorded::ExactKind;
 use crate::recorded::notes::CATCH_UP;
 use crate::weaviate::Client;
@@ -105,7 +107,23 @@ async fn find_other_cause(
     {
         return None;
     }
-    match identify_without_retries(client, name, marks).await.ok()? {
+    let mut same = identify_without_retries(client, name, marks).await.ok()?;
+    if let (IsSameCollection::No(_), Some(terms)) = (&same, target_terms(job, None))
+        && let Some(change) = SchemaChange::fetch(client, name, marks).await.ok()?
+    {
+        let bare = marks.without_schema();
+        let evidence = identify_without_retries(client, name, &bare).await.ok()?;
+        same = match evidence {
+            // A resume looks for the proof in those tenants.
+            IsSameCollection::Unknown(IdentityDoubt::Inactive(_))
+                if change.first_obstacle(terms.tolerance).is_none() =>
+            {
+                evidence
+            }
+            _ => change.judge(name, terms.tolerance, &evidence),
+        };
+    }
+    match same {
         IsSameCollection::No(why) => Some(Cause::Changed(why)),
         IsSameCollection::Unknown(IdentityDoubt::NotFound(..)) => Some(Cause::Unrecognised),
         _ => None,

@@ -13,9 +13,9 @@ use futures_util::future::BoxFuture;
 use tokio::sync::RwLock;
 
 use super::{
-    IdentityDoubt, IdentityMarks, IsSameCollection, Proof, Witness, WitnessRenewalRule,
-    find_changed_witnesses, identify_collection_activating_tenants, identify_without_retries,
-    read_witnesses_across_tenants,
+    IdentityDoubt, IdentityMarks, IsSameCollection, Proof, TargetTerms, Witness,
+    WitnessRenewalRule, find_changed_witnesses, identify_collection_activating_tenants,
+    identify_without_retries, read_witnesses_across_tenants,
 };
 use crate::error::{Error, Kind, Restart, Result};
 use crate::journal::{JobFolder, State};
@@ -39,9 +39,9 @@ const MAX_CANDIDATES: usize = 16;
 /// Checks again and again, while a job runs, that its collection was not deleted or replaced by another of the same
 /// name. The guard also collects and saves the witnesses for those checks.
 pub(crate) struct IdentityGuard {
-    client: Arc<Client>,
+    pub(super) client: Arc<Client>,
     name: CollectionName,
-    folder: Arc<JobFolder>,
+    pub(super) folder: Arc<JobFolder>,
     known: Mutex<GuardState>,
     /// The lock that keeps an identity check from mistaking the job's own writes for those of others. Lanes share it
     /// while they write, and a thorough check holds it exclusively; see [`Recognise::writes`].
@@ -55,6 +55,8 @@ pub(crate) struct IdentityGuard {
     renewal: WitnessRenewalRule,
     /// The collection, if witnesses in its inactive tenants may vouch for new ones in the active tenants.
     replaces_witnesses_in: OnceLock<CollectionHandle>,
+    /// Set for the target of a restore or a copy. Any other guard stops its job at every change of a recorded schema.
+    pub(super) terms: Option<TargetTerms>,
 }
 
 /// The part of an [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
@@ -118,7 +120,17 @@ impl IdentityGuard {
             presence: None,
             renewal: WitnessRenewalRule::Never,
             replaces_witnesses_in: OnceLock::new(),
+            terms: None,
         }
+    }
+
+    /// Returns this guard for a job that continues on these `terms` if the schema of its target changes.
+    pub fn with_target_terms(self, terms: Option<TargetTerms>) -> Result<Self> {
+        if let Some(terms) = &terms {
+            let marks = &mut self.lock_state().marks;
+            marks.forget_schema_beyond(terms.tolerance)?;
+        }
+        Ok(IdentityGuard { terms, ..self })
     }
 
     /// Returns this guard for a job that continues when applications delete or deactivate tenants. `presence` tells the
@@ -293,7 +305,12 @@ impl IdentityGuard {
                 }
                 same => same?,
             };
-            self.accept_identity_or_fail(same)
+            match (&same, &self.terms) {
+                (IsSameCollection::No(_), Some(terms)) => {
+                    Box::pin(self.accept_changed_schema_or_fail(terms, same)).await
+                }
+                _ => self.accept_identity_or_fail(same),
+            }
         })
         .await
     }
@@ -311,13 +328,15 @@ impl IdentityGuard {
                 self.record_successful_check(false)
             }
             IsSameCollection::Unknown(why) => {
-                let restart = Restart::start_over().followed_by(
+                let error = self.identity_lost_error(Kind::Mismatch, &why.to_string());
+                if let Some(terms) = &self.terms {
+                    let hint = terms.advice.hint_unless_vouched_for("--resume --moved");
+                    return Err(error.with_hint(hint));
+                }
+                Err(error.with_restart_hint(Restart::start_over().followed_by(
                     "; only if you know that it was not deleted and created again, \
                      continue with --resume --moved",
-                );
-                Err(self
-                    .identity_lost_error(Kind::Mismatch, &why.to_string())
-                    .with_restart_hint(restart))
+                )))
             }
             IsSameCollection::No(why) => {
                 let kind = self.client.role().refused();
@@ -337,14 +356,14 @@ impl IdentityGuard {
 
     /// True if the guarded collection is the target of a restore or a copy that does not merge, so that the job has
     /// created it. If such a collection is deleted, the server creates it again for the job's writes (auto-schema).
-    fn job_created_target(&self) -> Result<bool> {
+    pub(super) fn job_created_target(&self) -> Result<bool> {
         let job = self.folder.state()?.spec.identity;
         let writes = ExactKind::of(&job).writes_objects();
         Ok(self.client.role() == Role::Target && writes && !job.merge)
     }
 
     /// The error that stops a running job whose collection was replaced or can no longer be identified.
-    fn identity_lost_error(&self, kind: Kind, why: &str) -> Error {
+    pub(super) fn identity_lost_error(&self, kind: Kind, why: &str) -> Error {
         Error::new(kind, format!("{why} after the start of the job"))
             // The collection may no longer hold what was written, so no count is given.
             .with_kept("the job stopped when it noticed this")

@@ -59,8 +59,11 @@ pub(crate) struct IdentityMarks {
     /// identify the collection.
     pub witnesses: Vec<Witness>,
     /// The schema of the collection as the job last recorded it, if the job writes to the collection. A different
-    /// schema on the server fails the identity check.
+    /// schema on the server fails the identity check, unless it is the `accepted` one.
     pub definition: Option<Definition>,
+    /// The last changed schema with which the job has continued.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<AcceptedSchema>,
     /// The tenants and object counts of the target collection, which are set once the job has written everything to it.
     pub left: Option<FinishedContents>,
     /// The key under which these marks are stored in the job's folder. It says to which of the job's collections they
@@ -79,6 +82,14 @@ pub(crate) struct IdentityMarks {
     /// them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_gain_properties: bool,
+}
+
+/// A schema that others have given to the target of a job, in a collection that shards or witnesses have identified.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct AcceptedSchema {
+    pub definition: Definition,
+    /// How it differs from the schema that the job had recorded, in words for the user.
+    pub changes: String,
 }
 
 /// The schema and tenants of a collection just before a job deletes its last witnesses, as a clear by id does. They
@@ -105,6 +116,7 @@ impl IdentityMarks {
             shards,
             witnesses: Vec::new(),
             definition: None,
+            accepted: None,
             left: None,
             of: None,
             last_deletion: None,

@@ -8,6 +8,7 @@
 //!   the job read or wrote and that still has the same creation time. A job without witnesses can look for an object
 //!   that is older than the job; see [`compare_age_with_job`].
 //! - *No* needs proof, too: other shard names, no such collection, or another schema than the job has recorded.
+//!   A restore or a copy may still accept that schema; see `schema_change`.
 //! - Everything else is *Unknown*, which is never treated as yes.
 //!
 //! The server's address is checked separately: a server restored from a physical backup has the same shards, ids and
@@ -19,10 +20,13 @@
 mod activation;
 mod address;
 mod age;
+mod changed_target;
 mod copy_source;
 mod guard;
 mod marks;
+mod merge_advice;
 pub(crate) mod replicas;
+mod schema_change;
 mod unfinished_batches;
 mod witness;
 mod witness_renewal;
@@ -38,14 +42,18 @@ use crate::printed;
 use crate::recorded::RecordedJob;
 use crate::retry::Policy;
 use crate::session::Session;
-use crate::weaviate::{Client, Collection, Incarnation, TenantStatus, definitions_match};
+use crate::weaviate::{Client, Collection, Incarnation, TenantStatus};
 pub(crate) use activation::identify_collection_activating_tenants;
 pub(crate) use address::{are_different_clusters, check_server_address_unchanged};
 pub(crate) use age::{CollectionAge, compare_age_with_job, compare_object_ages_with_job};
+pub(crate) use changed_target::TargetTerms;
 pub use copy_source::state_with_source_as_target;
 pub(crate) use copy_source::{record_moved_source_address, record_source_address};
 pub(crate) use guard::IdentityGuard;
 pub(crate) use marks::{FinishedContents, IdentityMarks, LastDeletion, Witness};
+pub(crate) use merge_advice::MergeAdvice;
+pub(crate) use schema_change::{SchemaChange, SchemaTolerance, identify_despite_schema_change};
+use schema_change::{changed_schema_reason, changed_settings};
 pub(crate) use unfinished_batches::{holds_only_unfinished_batches, renew_overwritten_witnesses};
 pub(crate) use witness::{
     MAX_FIRST_WITNESSES, read_first_witnesses, read_witnesses_across_tenants,
@@ -188,14 +196,9 @@ pub(crate) async fn identify_existing_collection(
             "collection `{name}` was deleted and re-created"
         )));
     }
-    if let Some(left) = &marks.definition
-        && let Some(first) = definitions_match(left, found)?
-            .iter()
-            .find(|it| !(marks.may_gain_properties && it.added_property().is_some()))
-    {
-        return Ok(IsSameCollection::No(format!(
-            "the schema of collection `{name}` was changed: {first}"
-        )));
+    if let Some(first) = marks.first_unaccepted_change(found)? {
+        let why = changed_schema_reason(name, &first.to_string());
+        return Ok(IsSameCollection::No(why));
     }
     if can_compare_shards {
         return Ok(IsSameCollection::Yes(Proof::Shards));
@@ -238,7 +241,7 @@ async fn has_recorded_schema_and_tenants(
     found: &Definition,
     last: &LastDeletion,
 ) -> Result<bool> {
-    if !definitions_match(&last.definition, found)?.is_empty() {
+    if !changed_settings(&last.definition, found)?.is_empty() {
         return Ok(false);
     }
     let tenants = if found.has_tenants()? {

@@ -6,7 +6,9 @@
 use crate::error::Result;
 use crate::job::JobId;
 use crate::journal::{Obligation, State};
-use crate::live::identity::{IdentityMarks, IsSameCollection, identify_collection};
+use crate::live::identity::{
+    IdentityMarks, IsSameCollection, SchemaTolerance, identify_despite_schema_change,
+};
 use crate::model::CollectionName;
 use crate::recorded::{ExactKind, JobSettings, RecordedJob, unfinished};
 use crate::session::Session;
@@ -75,7 +77,9 @@ async fn job_writes_to_collection(
     if marks.left.is_some() {
         return Ok(false);
     }
-    let same = identify_collection(&session.context().policy, client, name, &marks).await?;
+    let policy = session.context().policy;
+    let tolerance = SchemaTolerance::Everything;
+    let same = identify_despite_schema_change(&policy, client, name, &marks, tolerance).await?;
     Ok(match same {
         IsSameCollection::Yes(_) => true,
         IsSameCollection::No(_) => false,

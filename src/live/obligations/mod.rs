@@ -18,9 +18,9 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::journal::{JobFolder, Obligation, State};
 use crate::live::identity::{
-    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, compare_object_ages_with_job,
-    identify_collection, is_at_job_address, state_with_source_as_target,
-    user_vouches_at_job_address,
+    CollectionAge, IdentityGuard, IdentityMarks, IsSameCollection, SchemaTolerance,
+    compare_object_ages_with_job, identify_despite_schema_change, is_at_job_address,
+    state_with_source_as_target, user_vouches_at_job_address,
 };
 use crate::live::tenants::presence::fetch_tenants_with_status;
 use crate::live::tenants::temporary_activation::{
@@ -387,8 +387,10 @@ pub(crate) async fn undo_changes_except_in(
         } else {
             IdentityMarks::read(folder, state, name)?
         };
-        let same = identify_collection(&session.first_contact_retry_policy(), client, name, &marks)
-            .await?;
+        let policy = session.first_contact_retry_policy();
+        let tolerance = SchemaTolerance::Everything;
+        let same = identify_despite_schema_change(&policy, client, name, &marks, tolerance);
+        let same = Box::pin(same).await?;
         outcome = outcome
             .and(undo_changes_if_identified(session, folder, &at_end, client, name, &same).await);
     }

@@ -9,7 +9,8 @@ use crate::count::some_of;
 use crate::error::Result;
 use crate::journal::{JobFolder, State};
 use crate::live::identity::{
-    IdentityMarks, IsSameCollection, identify_collection, is_at_job_address,
+    IdentityMarks, IsSameCollection, SchemaTolerance, identify_collection,
+    identify_despite_schema_change, is_at_job_address,
 };
 use crate::live::obligations::definition::active_tenants_among;
 use crate::live::obligations::identity_allows_undoing_changes;
@@ -57,7 +58,9 @@ pub(crate) async fn restore_tenant_states(
     let policy = session.first_contact_retry_policy();
     for name in targets_with_tenant_changes(folder, state)? {
         let marks = IdentityMarks::read(folder, state, &name)?;
-        let same = identify_collection(&policy, client, &name, &marks).await?;
+        let tolerance = SchemaTolerance::Everything;
+        let same = identify_despite_schema_change(&policy, client, &name, &marks, tolerance);
+        let same = Box::pin(same).await?;
         if !identity_allows_undoing_changes(session, folder, state, client, &name, &same).await? {
             continue;
         }

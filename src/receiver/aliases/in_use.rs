@@ -280,8 +280,8 @@ fn alias_in_use_hint(
     let old = switch.and_then(|it| it.previous.as_ref().or(it.source.as_ref()));
     let place = old.map_or("elsewhere".to_owned(), |it| format!("back to `{it}`"));
     format!(
-        "{harm}; to keep their writes, run `{}`, which says how to add the missing objects; to \
-         give them up, point the alias {place} and run this command again",
+        "{harm}; to keep their writes, run `{}`, which says how to add the missing objects with \
+         --merge --on-conflict skip; to give them up, point the alias {place} and run this command again",
         printed::jobs_cancel(&job)
     )
 }

@@ -23,7 +23,7 @@ use crate::model::{Definition, Tenant};
 use crate::printed::{self, Flag};
 use crate::receiver::schema::merge_compatibility::check_schemas_can_merge;
 use crate::receiver::target_setup::created_collection::{
-    has_only_active_tenants, hint_for_replaced_collection, verify_job_target_identity,
+    hint_for_replaced_collection, verify_job_target_identity,
 };
 use crate::receiver::{CreatedCollection, TargetPlan};
 use crate::recorded::notes::{CATCH_UP, LOCAL_START_TIME};
@@ -331,33 +331,25 @@ impl TargetPlan {
             }
         };
 
-        let policy = session.context().policy;
         let is_claimed =
             CreatedCollection::find_creation_obligation(&folder.obligations()?, name).is_some();
-        let is_own =
-            is_claimed || !self.rules.merge || RecordedJob::of(state).kind().has_source_server();
-        let same = if is_own && marks.left.is_some() {
-            let same = verify_job_target_identity(session, client, name, &marks, folder).await?;
-            if same == IsSameCollection::Yes(Proof::Witness) {
-                Box::pin(self.forget_lost_witnesses(session, folder, &mut marks)).await?;
-            }
-            same
-        } else {
-            self.verify_target_identity(session, folder, &marks).await?
-        };
+        let terms = self.rules.target_terms(state);
+        if let Some(terms) = &terms {
+            marks.forget_schema_beyond(terms.tolerance)?;
+        }
+        let identify = self.identify_resumed_target(session, earlier, &mut marks, is_claimed);
+        let mut same = Box::pin(identify).await?;
+        if let (IsSameCollection::No(_), Some(terms)) = (&same, &terms) {
+            Box::pin(self.accept_changed_schema_or_refuse(session, earlier, &mut marks, terms))
+                .await?;
+            let identify = self.identify_resumed_target(session, earlier, &mut marks, is_claimed);
+            same = Box::pin(identify).await?;
+        }
 
         let has_committed = self.earlier_job_may_have_written(earlier, &same)?;
-        let of_others = |holds: &str| {
-            let why = format!("collection `{name}` {holds} objects that do not belong to the job");
-            let verb = self.rules.words.verb;
-            cannot_continue_error(state, &why).with_hint(format!(
-                "{verb} under another name, or delete the collection yourself"
-            ))
-        };
-
         if !has_committed && PLANNED.is_in(state) {
             if !self.rules.merge && !session.is_moved && !holds_nothing_of_others(found).await? {
-                return Err(of_others("holds"));
+                return Err(self.objects_of_others_error(state, "holds"));
             }
             // A share that was killed while it repeated its first batch has left witnesses that are out of date.
             marks.witnesses.clear();
@@ -371,7 +363,19 @@ impl TargetPlan {
             );
         }
 
-        match decide_whether_job_resumes(session, state, client, &same, has_committed)? {
+        let resumption = decide_whether_job_resumes(session, state, client, &same, has_committed);
+        let resumption = match (resumption, &terms) {
+            (Err(error), Some(terms)) => {
+                let hint = if session.is_moved || matches!(same, IsSameCollection::No(_)) {
+                    terms.advice.hint(None)
+                } else {
+                    terms.advice.hint_unless_vouched_for("--moved")
+                };
+                return Err(self.advise_merge(error, folder, hint)?);
+            }
+            (resumption, _) => resumption?,
+        };
+        match resumption {
             Resumption::AsItIs => {
                 Box::pin(self.renew_witnesses_of_merge(session, earlier, &same)).await?;
                 record_moved_server_address(session, folder, state, client, name, &same).await?;
@@ -399,20 +403,37 @@ impl TargetPlan {
                 Ok(Fate::Continues)
             }
             Resumption::PlanAgain => {
-                let is_readable = || has_only_active_tenants(client, name, found);
-                if !policy.run("list tenants", is_readable).await? {
-                    return Err(of_others("has inactive tenants, which may hold"));
-                }
-                if !holds_nothing_of_others(found).await? {
-                    return Err(of_others("holds"));
-                }
-                // An attempt that was killed while it repeated its first batch has left witnesses that are out of date.
-                marks.witnesses.clear();
-                marks.save(folder)?;
+                let is_unused = holds_nothing_of_others(found);
+                let check =
+                    self.check_unidentified_target(session, earlier, &mut marks, found, is_unused);
+                Box::pin(check).await?;
                 record_moved_server_address(session, folder, state, client, name, &same).await?;
                 Ok(Fate::Continues)
             }
         }
+    }
+
+    /// Decides whether the target is the collection that the `earlier` job has described in its `marks`. `is_claimed` is
+    /// true if the job has created the collection, and has not handed it over.
+    async fn identify_resumed_target(
+        &self,
+        session: &Session,
+        earlier: &Earlier,
+        marks: &mut IdentityMarks,
+        is_claimed: bool,
+    ) -> Result<IsSameCollection> {
+        let (folder, state) = earlier.folder_and_state();
+        let is_own =
+            is_claimed || !self.rules.merge || RecordedJob::of(state).kind().has_source_server();
+        if !is_own || marks.left.is_none() {
+            return self.verify_target_identity(session, folder, marks).await;
+        }
+        let same =
+            verify_job_target_identity(session, &self.client, &self.name, marks, folder).await?;
+        if same == IsSameCollection::Yes(Proof::Witness) {
+            Box::pin(self.forget_lost_witnesses(session, folder, marks)).await?;
+        }
+        Ok(same)
     }
 
     /// Removes the witnesses in active tenants from the `marks` of an identified collection, if all of them are gone.

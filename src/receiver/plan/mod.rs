@@ -11,6 +11,7 @@ pub(super) mod description;
 mod existing_collection;
 mod merge_data_loss;
 pub(super) mod missing_modules;
+mod resumed_target;
 pub(super) mod server_compatibility;
 pub(super) mod time_to_live;
 mod timestamps;

@@ -18,6 +18,7 @@ use crate::live::obligations::definition::active_tenants_among;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed;
 use crate::proof::Deletion;
+use crate::receiver::target_setup::terms::merge_advice_for;
 use crate::session::Session;
 use crate::weaviate::{Client, Collection, TenantStatus};
 
@@ -73,7 +74,9 @@ impl CreatedCollection {
             };
             let name = CollectionName::parse(&name)?;
             if all.iter().all(|known| known.name != name) {
-                let marks = IdentityMarks::read(folder, state, &name)?;
+                let mut marks = IdentityMarks::read(folder, state, &name)?;
+                // Whoever has changed the schema uses the collection, so the job continues in it but does not delete it.
+                marks.accepted = None;
                 all.push(CreatedCollection { name, marks });
             }
         }
@@ -179,15 +182,15 @@ pub(in crate::receiver) async fn verify_job_target_identity(
     identify_collection(&policy, client, name, marks).await
 }
 
-/// Builds the hint for a job whose created collection may have been replaced by another one: cancel the job, then use
-/// another name or delete the collection by hand.
+/// Builds the hint for a job whose created collection may have been replaced by another one: cancel the job, and then
+/// merge, use another name, or delete the collection by hand.
 pub(in crate::receiver) fn hint_for_replaced_collection(state: &State) -> String {
-    let job = &state.job;
+    let first = match merge_advice_for(state) {
+        Some(advice) => advice.hint(None) + "; or cancel it, and",
+        None => format!("run `{}`, then", printed::jobs_cancel(&state.job)),
+    };
     let server = state.address.as_deref().unwrap_or("the target");
-    format!(
-        "run `{}`, then use another name or delete the collection at {server} yourself",
-        printed::jobs_cancel(&job)
-    )
+    format!("{first} use another name or delete the collection at {server} yourself")
 }
 
 /// Deletes the collections that a job has created. Fails before it deletes any if one of them cannot be identified as

@@ -2,8 +2,8 @@
 //!
 //! The stage creates the collection, recognises one that an earlier attempt created, or checks the one to merge into.
 //! The name is recorded before the collection is created, so the stage is safe to repeat after a crash or a lost reply.
-//! If the job is refused before it has committed a batch, the empty collection is deleted again. Tenants are created in
-//! a later stage.
+//! If the job is refused before it has committed a batch, the collection is deleted again, unless an application has
+//! written to it. Tenants are created in a later stage.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -16,7 +16,7 @@ use crate::job::ConflictPolicy;
 use crate::journal::Obligation;
 use crate::live::handle::{CollectionHandle, Fields};
 use crate::live::identity::{
-    IsSameCollection, identify_existing_collection, read_first_witnesses,
+    IsSameCollection, SchemaTolerance, identify_existing_collection, read_first_witnesses,
     read_witnesses_across_tenants, replicas,
 };
 use crate::live::tenants::{TENANTS_PER_WINDOW, undo};
@@ -24,15 +24,17 @@ use crate::live::{lookup, obligations};
 use crate::model::{Definition, Tenant};
 use crate::proof::Deletion;
 use crate::receiver::schema::merge_compatibility::refuse_schema_differences_unless_forced;
-use crate::receiver::target_setup::created_collection::has_only_active_tenants;
+use crate::receiver::target_setup::created_collection::{
+    has_only_active_tenants, hint_for_replaced_collection,
+};
 use crate::receiver::{MissingProperties, Target};
 use crate::recorded::JobSettings;
 use crate::recorded::notes::{JOURNAL_LOST, MAY_HAVE_STORED_OBJECTS};
 use crate::session;
 use crate::sync::erased;
 use crate::weaviate::{
-    Collection, Incarnation, creation_requests_with_final_settings, declining_quantization,
-    definition_holds, is_name_taken, split_references,
+    Collection, Incarnation, SettingDifference, creation_requests_with_final_settings,
+    declining_quantization, definition_holds, is_name_taken, split_references,
 };
 
 /// The result of the stage `Create`, which the journal keeps: the schema of the target collection, and what the
@@ -74,7 +76,61 @@ impl Target<'_> {
         }
         let mut create = creation_requests_with_final_settings(&self.definition)?.create;
         split_references(&mut create, &existing);
-        self.record_name_and_create(&create).await
+        self.record_name_and_create(&create).await?;
+        self.record_shards_of_new_collection().await
+    }
+
+    /// Records the shard names of the collection that this attempt has just created, and whose schema is not complete
+    /// yet. They identify it even if applications write to it before that.
+    async fn record_shards_of_new_collection(&self) -> Result<()> {
+        if self.definition.has_tenants()? {
+            return Ok(());
+        }
+        let Collection::Found(made) = self.client.collection(&self.name).await? else {
+            return Ok(());
+        };
+        let Incarnation { shards } = Incarnation::of(&self.client, &self.name, &made).await?;
+        self.guard
+            .update_and_save_marks(|marks| marks.shards = shards)
+    }
+
+    /// Forgets what `record_shards_of_new_collection` has recorded, before the job deletes that collection again.
+    fn forget_shards_of_new_collection(&self) -> Result<()> {
+        let marks = self.guard.current_identity_marks();
+        if marks.definition.is_some() || marks.shards.is_empty() {
+            return Ok(());
+        }
+        self.guard
+            .update_and_save_marks(|marks| marks.shards.clear())
+    }
+
+    /// True if an application has written to the collection that the job has just created. A count that the server
+    /// refuses finds nothing.
+    async fn has_gained_objects(&self) -> Result<bool> {
+        match self.object_counts_by_tenant(&self.definition).await {
+            Ok(counts) => Ok(counts.iter().any(|(_, count)| *count > 0)),
+            Err(error) if error.is_transient() => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// The differences between the wanted schema and that of the job's own collection, `made`. The properties that
+    /// applications have added since its creation do not count if shards identify the collection, and the job
+    /// overwrites no objects.
+    fn differences_from_wanted_schema(&self, made: &Definition) -> Result<Vec<SettingDifference>> {
+        let mut differences = definition_holds(&self.definition, made)?;
+        let is_just_created = self.is_created_by_this_attempt.load(Ordering::Relaxed);
+        let is_identified = !self.guard.current_identity_marks().shards.is_empty()
+            || is_just_created && !made.has_tenants()?;
+        let terms = self.rules.target_terms(&*self.folder.cached_state()?);
+        if is_identified && terms.is_some_and(|it| it.tolerance > SchemaTolerance::Settings) {
+            for addition in differences.extract_if(.., |it| it.added_property().is_some()) {
+                let name = &self.name;
+                let note = format!("the schema of `{name}` was changed during the job: {addition}");
+                self.session.emit_note(&note);
+            }
+        }
+        Ok(differences)
     }
 
     /// Creates the target collection, or accepts an existing one that is the job's own or the one to merge into, and
@@ -148,13 +204,20 @@ impl Target<'_> {
         if self.rules.merge && !is_ours {
             return self.add_missing_properties(found).await;
         }
-        let differences = definition_holds(&self.definition, &found)?;
         if !is_ours {
             let message = format!("collection `{}` already exists", self.name);
             let error = Error::new(Kind::TargetRefused, message);
-            return Err(self.rules.words.advise_on_existing_target(error));
+            return Err(if is_claimed {
+                error.with_hint(hint_for_replaced_collection(&self.folder.state()?))
+            } else {
+                self.rules.words.advise_on_existing_target(error)
+            });
         }
-        if differences.is_empty() {
+        // The schema was complete when the job recorded it, so any difference is a change that the job has accepted.
+        if let Some(recorded) = self.guard.current_identity_marks().definition {
+            return Ok(recorded);
+        }
+        if definition_holds(&self.definition, &found)?.is_empty() {
             return Ok(found);
         }
         match self.count_objects_in_active_tenants(&found).await? {
@@ -219,7 +282,7 @@ impl Target<'_> {
         .await?
         {
             IsSameCollection::Yes(_) => Ok(true),
-            IsSameCollection::No(_) => Ok(false),
+            IsSameCollection::No(_) => Box::pin(self.guard.accepts_changed_schema()).await,
             IsSameCollection::Unknown(_) => Ok(self.is_created_but_unreleased()?
                 && has_only_active_tenants(&self.client, &self.name, found).await?
                 // A job that has lost its journal has compared the objects with its source before it continued.
@@ -229,14 +292,18 @@ impl Target<'_> {
     }
 
     /// Creates the target collection with its complete schema, and returns the schema that the server shows. If that
-    /// schema is refused after the creation, the collection is deleted again.
+    /// schema is refused after the creation, the collection is deleted again, unless it has got objects.
     async fn create_collection(&self) -> Result<Definition> {
         let creatable = creation_requests_with_final_settings(&self.definition)?;
         self.record_name_and_create(&creatable.create).await?;
         match erased(self.complete_schema_or_recreate_unquantized()).await {
             Err(error) if session::is_permanent_refusal(&error) => {
-                // This attempt has just created the collection, so it may delete it.
-                self.delete_after_refusal().await?;
+                if Box::pin(self.has_gained_objects()).await? {
+                    Box::pin(self.record_shards_of_new_collection()).await?;
+                } else {
+                    // This attempt has just created the collection, so it may delete it.
+                    self.delete_after_refusal().await?;
+                }
                 Err(error)
             }
             outcome => outcome,
@@ -245,6 +312,7 @@ impl Target<'_> {
 
     /// Deletes the target of a refused job. The caller has made sure that it is the job's own and empty.
     pub(super) async fn delete_after_refusal(&self) -> Result<()> {
+        self.forget_shards_of_new_collection()?;
         Deletion::EmptyAfterRefusal
             .send(&self.client, &self.name)
             .await
@@ -364,7 +432,7 @@ impl Target<'_> {
 
     /// Completes the schema of the job's own empty collection with `complete_created_schema`. If the
     /// server has added a default vector quantization that the source does not have, the collection is deleted and
-    /// created again without it. With `--force-schema` the quantization is kept.
+    /// created again without it, unless it has got objects. With `--force-schema` the quantization is kept.
     async fn complete_schema_or_recreate_unquantized(&self) -> Result<Definition> {
         let made = match self.complete_created_schema(&self.definition).await {
             Err(error) if error.kind() == Kind::Incompatible => error,
@@ -376,6 +444,10 @@ impl Target<'_> {
         let Some(declining) = declining_quantization(&self.definition, &quantized)? else {
             return Err(made);
         };
+        if Box::pin(self.has_gained_objects()).await? {
+            return Err(made);
+        }
+        self.forget_shards_of_new_collection()?;
         Deletion::OwnTarget(&self.session.stop)
             .send(&self.client, &self.name)
             .await?;
@@ -435,7 +507,7 @@ impl Target<'_> {
                 ),
             ));
         };
-        let differences = definition_holds(&self.definition, &made)?;
+        let differences = self.differences_from_wanted_schema(&made)?;
         refuse_schema_differences_unless_forced(
             self.session,
             self.rules,

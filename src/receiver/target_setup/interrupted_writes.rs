@@ -12,7 +12,7 @@ use crate::error::{Kind, Result};
 use crate::job::{Job, Lane, Pass};
 use crate::journal::{JobFolder, Opened};
 use crate::live::handle::CollectionHandle;
-use crate::live::identity::{IdentityMarks, identify_collection};
+use crate::live::identity::{IdentityMarks, SchemaTolerance, identify_despite_schema_change};
 use crate::live::indexes::{IndexCheck, read_recorded_doubts, reindexer_with_recorded_doubts};
 use crate::live::server::ServerHandle;
 use crate::live::tenants::writes::OwnWritesFile;
@@ -101,11 +101,9 @@ async fn reindex_interrupted_batches(
         }
 
         let marks = IdentityMarks::read(folder, &state, &name)?;
-        if keys.is_empty()
-            || !identify_collection(&policy, &client, &name, &marks)
-                .await?
-                .is_proven()
-        {
+        let tolerance = SchemaTolerance::Everything;
+        let same = identify_despite_schema_change(&policy, &client, &name, &marks, tolerance);
+        if keys.is_empty() || !Box::pin(same).await?.is_proven() {
             continue;
         }
 

@@ -291,7 +291,7 @@ impl<'a> Target<'a> {
         let folder = &claimed.folder;
         let guard =
             IdentityGuard::new(client.clone(), name.clone(), folder.clone(), &claimed.state)?;
-        let guard = Arc::new(guard);
+        let guard = Arc::new(guard.with_target_terms(plan.rules.target_terms(&claimed.state))?);
         let definition = plan.fitted.definition.clone();
         let mut own = None;
         if plan.rules.merge && (definition.has_tenants()? || !definition.references()?.is_empty()) {

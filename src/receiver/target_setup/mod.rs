@@ -9,3 +9,4 @@ mod interrupted_writes;
 pub(super) mod life_cycle;
 mod tenant_windows;
 pub(super) mod tenants;
+pub(super) mod terms;

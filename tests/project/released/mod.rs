@@ -248,8 +248,6 @@ fn id(number: i32) -> Uuid {
 fn server(file: &Path) -> World {
     let world = World::new(Settings {
         ttl_schedule: true,
-        // The releases have recorded the schemas of this version.
-        version: "1.40.0".to_owned(),
         ..Settings::default()
     });
     let mut collections = Collection::all_in(file);
