@@ -172,6 +172,21 @@ impl<'a> Server<'a> {
         self.set_inactive(to, "COLD");
     }
 
+    /// Updates the settings of a collection.
+    pub fn edit_schema(&self, name: &str, edit: impl FnOnce(&mut Value)) {
+        let path = format!("schema/@{name}");
+        let mut schema = self.get(&path);
+        schema["class"] = format!("@{name}").into();
+        for property in schema["properties"].as_array_mut().unwrap() {
+            let of = text(&property["dataType"][0]).to_owned();
+            if COLLECTIONS.contains(&of.as_str()) {
+                property["dataType"][0] = format!("@{of}").into();
+            }
+        }
+        edit(&mut schema);
+        assert!(!self.send("PUT", &path, &schema).is_null(), "{schema}");
+    }
+
     /// The shards of a collection that refuse writes.
     pub fn blocked_shards(&self, name: &str) -> Vec<String> {
         let shards = self.get(&format!("schema/@{name}/shards"));

@@ -4,6 +4,7 @@
 //! has; four seeds share one task and its rehearsal. The [`watch`] in the relays records the [`requests`] and stops the
 //! job. The [`event`] changes the server or the [`archives`], and the [`operator`] resumes the job and follows its hints.
 //! The [`judge`] then reads the [`history`]. It knows nothing of stages, and accepts only the [`excuses`].
+//! Gaps that change the target's schema have their own operator and judge, in [`schemas`].
 
 mod archives;
 mod draw;
@@ -13,6 +14,7 @@ mod history;
 mod judge;
 mod operator;
 mod requests;
+mod schemas;
 mod signals;
 mod watch;
 
@@ -43,6 +45,29 @@ fn no_change_in_a_gap_makes_a_job_lie_or_destroy() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn after_a_change_of_the_schema_the_job_or_its_hint_brings_every_object() {
+    let seeds = seeds(sample::size(USUAL_SEEDS, 5_000));
+    let is_usual = seeds.are_usual(USUAL_SEEDS);
+    let rehearsals = Rehearsals::default();
+    let cases = seeds
+        .filter(|seed| !is_usual || is_in_usual_run(*seed))
+        .filter(|seed| schemas::concerns(draw::verb(*seed)) && is_wanted(draw::verb(*seed)))
+        .map(|seed| (seed, (seed, draw::task(seed))));
+    assert_all_pass(cases, |(seed, task)| {
+        let setting = operator::Setting {
+            task,
+            real: None,
+            is_alone: false,
+        };
+        let events = schemas::SchemaEvent::ALL;
+        let event = events[(seed % events.len() as u64) as usize];
+        let requests = rehearsals.request_count(&setting)?;
+        schemas::carry_out(task, &Gap::new(*seed, task), event, requests)
+    });
+}
+
+#[test]
 #[ignore = "needs a real server at ELYSIACTL_TEST_URL"]
 fn on_a_real_server_every_task_gets_through() {
     let server = support::real_server("ELYSIACTL_TEST_URL", "ELYSIACTL_TEST_GRPC_URL");
@@ -67,10 +92,24 @@ fn is_chosen(gap: &Gap, task: &Draw) -> bool {
     texts.split(',').all(|it| draws.contains(it))
 }
 
+/// The result of each task without a gap, by the seed of the task.
+#[derive(Default)]
+struct Rehearsals(Mutex<BTreeMap<u64, Arc<OnceLock<Judged<usize>>>>>);
+
+impl Rehearsals {
+    /// The number of requests that the task makes. Only the first seed that asks runs it.
+    fn request_count(&self, setting: &operator::Setting<'_>) -> Judged<usize> {
+        let mut all = self.0.lock().unwrap();
+        let rehearsal = all.entry(setting.task.seed).or_default().clone();
+        drop(all);
+        rehearsal.get_or_init(|| setting.rehearse()).clone()
+    }
+}
+
 fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
     let has_aliases = has_aliases(real);
     let is_alone = seeds.is_single();
-    let rehearsals = Mutex::new(BTreeMap::<u64, Arc<OnceLock<Judged<usize>>>>::new());
+    let rehearsals = Rehearsals::default();
     let case = |seed| {
         let task = draw::task(seed).for_server(has_aliases)?;
         let gap = Gap::new(seed, &task);
@@ -88,13 +127,7 @@ fn assert_no_failure(seeds: Seeds, real: Option<&Connection>) {
             real,
             is_alone,
         };
-        let rehearsal = rehearsals
-            .lock()
-            .unwrap()
-            .entry(task.seed)
-            .or_default()
-            .clone();
-        let requests = rehearsal.get_or_init(|| setting.rehearse()).clone()?;
+        let requests = rehearsals.request_count(&setting)?;
         let ending = setting.carry_out(gap, requests);
         excuses.lock().unwrap().add_last_gap();
         ending
