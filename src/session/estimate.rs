@@ -135,8 +135,7 @@ pub(crate) fn add_write_block_estimate(plan: &mut Plan, time: Duration, when: &s
     let (words, seconds) = round_up_to_seconds(time);
     plan.words("writes refused", format!("for about {words}, {when}"))
         .member("blocked_seconds_estimate", seconds);
-    let caution = "if it is on, a write with a new property during the block \
-                   breaks that property until a restart";
+    let caution = "do not add properties while writes are blocked, or Weaviate needs a restart";
     plan.words("auto-schema", caution);
 }
 

@@ -14,7 +14,7 @@ use crate::commands::copy::report::{KEPT_FOREIGN_OBJECTS, ONLY_UNMEASURED};
 use crate::commands::request::CopyOptions;
 use crate::compare::verify::stage;
 use crate::count::counted;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
 use crate::journal::State;
 use crate::live::assurance::StaleReplicaCheck;
@@ -158,16 +158,19 @@ async fn check_source_still_blocked(
         .server_handle(&planned.ends.source)
         .shard_states(&planned.request.collection)
         .await?;
-    if shards.iter().any(|shard| shard.status.accepts_writes()) {
-        Err(
-            changed_target_error(planned, state, "the source accepts writes again").with_hint(
-                "if applications do not use the target yet, pass --merge to copy the changes and \
-                 block the source again",
-            ),
-        )
-    } else {
-        Ok(())
+    if !shards.iter().any(|shard| shard.status.accepts_writes()) {
+        return Ok(());
     }
+    let message = format!(
+        "this copy has finished (job {}), and `{}` may be outdated, because the source accepts writes again",
+        state.job, planned.request.name
+    );
+    let outdated = Error::new(Kind::Mismatch, message).with_kept("nothing was changed");
+    let error = planned.refuse_already_switched_alias().err();
+    Err(error.unwrap_or(outdated).with_hint(
+        "if applications do not use the target yet, pass --merge to copy the changes and \
+         block the source again",
+    ))
 }
 
 /// What the comparison after a finished copy has found.

@@ -477,6 +477,7 @@ impl CollectionCopy<'_> {
             )?,
             is_kept: &|key, times, in_source| kept.contains(key, times, in_source),
             began: self.began,
+            is_source_left_in_use: self.is_source_left_in_use()?,
             progress: self.open_stage_progress(stage, facts).await?,
             undone,
             presence: Some(presence).filter(|it| has_tenants && it.may_activate),

@@ -108,6 +108,9 @@ pub(super) struct CaughtUp {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PassResult {
     pub copied: u64,
+    /// The number of objects that the pass has found in the source for the first time.
+    #[serde(default)]
+    pub added: u64,
     pub deleted: u64,
     pub milliseconds: u64,
     /// True if the source refused writes during this pass.

@@ -134,7 +134,9 @@ impl CollectionCopy<'_> {
         tally.accepted += facts.compare_stage_result()?.copied_late;
         let rejects = match facts.catch_up_result() {
             Some(done) => {
-                let read = tally.accepted + tally.rejected;
+                let added: u64 = done.passes.iter().map(|pass| pass.added).sum();
+                let deleted = done.passes.iter().map(|pass| pass.deleted).sum();
+                let read = (tally.accepted + tally.rejected + added).saturating_sub(deleted);
                 tally.rejected = done.rejects.len() as u64;
                 tally.accepted = read.saturating_sub(tally.rejected);
                 done.rejects.clone()
@@ -248,8 +250,10 @@ impl CollectionCopy<'_> {
             notes.push(format!("left out: {}", counted(expired, "expired object")));
         }
         notes.extend(self.target.ttl_and_skipped_reference_notes()?);
+        notes.extend(self.target.refused_look_note()?);
         notes.extend(MergeOutcomeCounts::from_receipts(job, self.number).describe_for_report());
 
+        verdict = verdict.max(self.target.verdict_on_kept_restored_objects(&mut notes)?);
         verdict = verdict.max(self.verdict_on_live_migration(job, facts, &mut notes)?);
         verdict = verdict.max(self.replica_and_index_verdict(&mut notes)?);
         verdict = verdict.max(
@@ -349,6 +353,18 @@ impl CollectionCopy<'_> {
                 self.request.collection,
                 printed::jobs_cancel(&folder.id())
             ));
+            if self.source.address() != self.target.client.address() {
+                notes.push(format!(
+                    "once applications use the target, set `url` in the profile of your backups to {}, or they keep saving the frozen source",
+                    self.target.client.address()
+                ));
+            }
+        }
+        if facts.cut_over_result().is_some() && self.is_source_left_in_use()? {
+            notes.push(format!(
+                "`{}` takes writes again, which the target does not get; to move applications, copy with --leave-blocked",
+                self.request.collection
+            ));
         }
 
         let uncompared = UNCOMPARED.of_member(self.number).of(&folder.state()?)?;
@@ -402,6 +418,12 @@ impl CollectionCopy<'_> {
             return Ok(Verdict::Incomplete);
         }
         Ok(Verdict::Complete)
+    }
+
+    /// True if the job blocks writes only for a snapshot: it neither switches an alias nor leaves the source blocked.
+    pub(super) fn is_source_left_in_use(&self) -> Result<bool> {
+        let block = recorded_write_block_settings(&self.target.folder.state()?)?;
+        Ok(block.is_some_and(|it| !it.stays) && self.alias_to_switch()?.is_none())
     }
 
     /// Describes what the target lacks besides rejected objects, such as aliases and offloaded tenants, and what the

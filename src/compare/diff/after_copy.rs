@@ -53,6 +53,8 @@ pub(crate) struct CopiedPart<'a> {
     /// The time just before the copy's last pass with blocked writes (the cut-over), in Unix milliseconds by the clocks
     /// of the target and the source. Applications may have changed both collections since. `None` without a cut-over.
     pub cut_over: Option<(i64, i64)>,
+    /// True if applications keep writing to the source after the cut-over.
+    pub is_source_left_in_use: bool,
     pub was_never_copied: WasNeverCopied<'a>,
     /// The inactive tenants of the source that the comparison activates in order to read them.
     pub to_activate: TenantsToActivate,
@@ -111,6 +113,7 @@ pub(crate) async fn verify_copy(session: &Session, mut part: CopiedPart<'_>) -> 
         // A cut-over with rejected objects explains nothing, because the ends were never equal and no alias was
         // switched.
         cut_over: if has_no_rejects { part.cut_over } else { None },
+        is_source_left_in_use: part.is_source_left_in_use,
         was_never_copied: part.was_never_copied,
         undone: part.undone,
         is_filtered: !part.selection.filters.is_empty(),
@@ -143,11 +146,13 @@ struct CopyJudge<'a> {
     is_kept: IsKept<'a>,
     began: i64,
     cut_over: Option<(i64, i64)>,
+    is_source_left_in_use: bool,
     is_filtered: bool,
     undone: Option<&'a UndoneWrites>,
 }
 
 const SINCE_CUT_OVER: &str = "objects that applications have changed since the cut-over";
+const LATER_WRITES: &str = "later writes to the source that are missing in the target";
 const ADDED_TO_SOURCE: &str = "objects added to the source after the start of the copy";
 const CHANGED_IN_SOURCE: &str = "objects changed in the source after the start of the copy";
 const DELETED_FROM_SOURCE: &str = "objects deleted from the source after the start of the copy";
@@ -199,6 +204,11 @@ impl Judge for CopyJudge<'_> {
             }
             Change::Different if !is_newer => Judgement::Differs,
             Change::Missing if self.merged => Judgement::Ignored,
+            Change::Different | Change::Extra
+                if self.is_source_left_in_use && source.updated >= source_time =>
+            {
+                Judgement::Explained(LATER_WRITES)
+            }
             Change::Different | Change::Missing | Change::Extra => {
                 Judgement::Explained(SINCE_CUT_OVER)
             }

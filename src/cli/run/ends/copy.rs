@@ -7,6 +7,7 @@ use crate::cli::run::backup::inactive_tenant_policy;
 use crate::cli::run::connect::override_node_addresses;
 use crate::cli::run::ends::names::{self, SourceAndTargetNames};
 use crate::cli::run::ends::{SecondSideSettings, SideConnector};
+use crate::cli::run::exclusions::refuse_unknown_exclusions_of_copy;
 use crate::cli::run::request::Connections;
 use crate::cli::run::restore::requested_definition_changes;
 use crate::cli::run::{CommandContext, CommandOutcome};
@@ -55,6 +56,12 @@ pub(in crate::cli::run) async fn run(
     let mut session = run.session_for_jobs(&args.job.tuning, &args.resume)?;
     run.fail_fast_if_interactive(&mut session);
     let names = names::collections_to_copy(&session, &source.connection, args).await?;
+    let copied = Vec::from_iter(names.iter().map(|it| it.source.to_string()));
+    let both = [&source.connection, &target.connection];
+    Box::pin(refuse_unknown_exclusions_of_copy(
+        &session, both, args, &copied,
+    ))
+    .await?;
     let reshape = requested_definition_changes(&args.definition)?;
     let options = |names| options(args, names, reshape.clone());
     let mut all = Vec::from_iter(names.into_iter().map(options));

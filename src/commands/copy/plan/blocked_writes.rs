@@ -49,7 +49,7 @@ async fn estimate_last_pass_time(session: &Session, planned: &CollectionPlan) ->
     Ok(PER_SHARD.saturating_mul(shards).saturating_add(reading))
 }
 
-/// Adds to the plan how long writes will be blocked, and the time of `--drain`.
+/// Adds to the plan how long writes will be blocked, the time of `--drain`, and whether the source stays in use.
 pub(super) fn add_block_time(plan: &mut Plan, planned: &CollectionPlan) {
     let request = &planned.request;
     if let (Some(block), Some(time)) = (&request.block_writes, planned.blocked_for) {
@@ -63,6 +63,12 @@ pub(super) fn add_block_time(plan: &mut Plan, planned: &CollectionPlan) {
             plan.field(
                 "drain",
                 format!("the source stays blocked for {drain} after the alias is switched"),
+            );
+        }
+        if !block.stays && request.switch_alias.is_none() {
+            plan.words(
+                "afterwards",
+                "the source takes writes again, which the target does not get; to move applications, pass --leave-blocked",
             );
         }
     }

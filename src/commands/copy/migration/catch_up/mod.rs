@@ -386,7 +386,9 @@ impl<'a> CatchUp<'a> {
             self.record_copied_versions(found.equal)?;
             let mut changed = Vec::new();
             let mut deleted = Vec::new();
+            let mut added = 0;
             for (key, change) in found.changed {
+                added += u64::from(matches!(change, Change::Added | Change::Lost));
                 match change {
                     Change::Removed => deleted.push(key),
                     _ => changed.push(key),
@@ -394,6 +396,7 @@ impl<'a> CatchUp<'a> {
             }
             changed.sort();
             self.copy_changed_objects(copier, &changed).await?;
+            self.current.added += added;
             self.delete_from_target(copier, &deleted).await?;
         }
         Ok(())
@@ -406,8 +409,12 @@ impl<'a> CatchUp<'a> {
         let lists = parts.map(|part| self.list_changed_and_deleted_keys(&copier.comparison, part));
         let parts = try_join_all(lists).await?;
         let group = copier.comparison.objects_per_request();
-        for some in parts.iter().flat_map(|part| part.changed.chunks(group)) {
-            self.copy_changed_objects(copier, some).await?;
+        for part in &parts {
+            for some in part.changed.chunks(group) {
+                self.copy_changed_objects(copier, some).await?;
+                let added = some.iter().filter(|it| part.added.contains(*it));
+                self.current.added += added.count() as u64;
+            }
         }
         for some in parts.iter().flat_map(|part| part.deleted.chunks(group)) {
             self.delete_from_target(copier, some).await?;
@@ -448,7 +455,11 @@ impl<'a> CatchUp<'a> {
                 Pair::First(_) => found.deleted.push(key),
                 Pair::Both(version, now) if version == Version::Updated(now.updated) => {}
                 _ if comparison.rejected.contains(&key) => {}
-                _ => found.changed.push(key),
+                Pair::Second(_) => {
+                    found.added.insert(key.clone());
+                    found.changed.push(key);
+                }
+                Pair::Both(..) => found.changed.push(key),
             }
         }
         Ok(found)
@@ -587,6 +598,8 @@ struct KeyRange {
 #[derive(Default)]
 struct ChangedKeys {
     changed: Vec<Key>,
+    /// Those of the `changed` keys that were never copied.
+    added: BTreeSet<Key>,
     deleted: Vec<Key>,
 }
 
