@@ -517,9 +517,23 @@ pub(crate) async fn add_referring_collections(
     name: &CollectionName,
     plan: &mut Plan,
 ) -> Result<()> {
+    add_referring_collections_except(session, client, name, &[], plan).await
+}
+
+/// Like [`add_referring_collections`], but leaves out the `replaced` collections, whose references the job replaces too.
+pub(crate) async fn add_referring_collections_except(
+    session: &Session,
+    client: &Client,
+    name: &CollectionName,
+    replaced: &[&CollectionName],
+    plan: &mut Plan,
+) -> Result<()> {
     let listed = session.server_handle(client).collections();
     let referring = match listed.await {
-        Ok(collections) => referring(name, &collections)?,
+        Ok(mut collections) => {
+            collections.retain(|it| !it.name().is_ok_and(|own| replaced.contains(&&own)));
+            referring(name, &collections)?
+        }
         Err(error) if error.kind() == Kind::Unauthorised => {
             plan.words(
                 "referred to by",

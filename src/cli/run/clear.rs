@@ -30,8 +30,7 @@ impl PreDeletionBackupSettings {
         let encrypt_to = backup_to.as_ref().map(|_| run.encrypt_to());
         let encrypt_to = encrypt_to.transpose()?.flatten();
         if encrypt_to.is_some() && !keyring::has_user_secrets() {
-            let message =
-                "nothing is deleted on the strength of an archive that was never decrypted";
+            let message = "--backup-to needs the private key to test its archive";
             return Err(usage_error_nothing_changed(message)
                 .with_hint("pass the private key with --decrypt-with"));
         }

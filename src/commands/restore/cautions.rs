@@ -94,8 +94,11 @@ impl ArchivePlan {
         if !is_scratch_collection(&self.target.name) {
             all.extend(timestamps_warning);
         }
+        // A backup has saved all vectors unless it was told not to, so without any, its source had none.
+        let has_vectors_of_source = archive.is_ours() && archive.header().options.vectors;
         if !is_scratch_collection(&self.target.name)
             && !request.skip_vectors
+            && !has_vectors_of_source
             && precheck.lacks_all_vectors()
             && !is_vectorless(target)?
         {

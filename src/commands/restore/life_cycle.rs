@@ -329,6 +329,7 @@ impl Operation for RestoreOperation<'_> {
                 .await?,
             );
         }
+        ReplaceStart::announce_undo(self.session, &starts);
         let note_targets =
             receiver::job_state_initializer(self.session, target_plans(group)).await?;
         group.iter().for_each(ArchivePlan::mark_tenants_as_awaited);

@@ -25,6 +25,9 @@ pub(in crate::commands) async fn overwrite_confirmation_questions(
     group: &[ArchivePlan],
     earlier: Option<&Earlier>,
 ) -> Result<Vec<Question>> {
+    let replaced = group.iter().filter(|it| it.survey.is_some());
+    let replaced = Vec::from_iter(replaced.map(|it| &it.target.name));
+
     let mut questions = Vec::new();
     for planned in group
         .iter()
@@ -39,10 +42,11 @@ pub(in crate::commands) async fn overwrite_confirmation_questions(
         {
             let mut plan = plan(planned);
             if planned.survey.as_ref().is_some_and(|it| it.extra > 0) {
-                lookup::add_referring_collections(
+                lookup::add_referring_collections_except(
                     session,
                     &planned.target.client,
                     &planned.target.name,
+                    &replaced,
                     &mut plan,
                 )
                 .await?;

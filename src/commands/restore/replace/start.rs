@@ -23,6 +23,7 @@ use crate::live::identity::{IdentityMarks, IsSameCollection, identify_collection
 use crate::live::lookup::absolute_path;
 use crate::live::source::Inactive;
 use crate::model::Tenant;
+use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::proof::SafetyPromise;
 use crate::receiver::{compared_update_times_path, seen_keys_path};
 use crate::recorded::past;
@@ -39,6 +40,8 @@ pub(in crate::commands::restore) struct ReplaceStart<'a> {
     /// The time up to which the safety archive has every update; the latest possible without such an archive.
     archived_until: i64,
     safety_archive: Option<Arc<SafetyArchive>>,
+    /// The path of that archive, for the user.
+    saved_to: Option<String>,
 }
 
 impl<'a> ReplaceStart<'a> {
@@ -64,6 +67,7 @@ impl<'a> ReplaceStart<'a> {
             marks: IdentityMarks::from_shard_names(survey.shards.clone()),
             archived_until: i64::MAX,
             safety_archive: None,
+            saved_to: None,
         };
         start.marks.of = IdentityMarks::storage_key(job, &planned.target.name);
         if let Some(destination) = &planned.request.backup_to
@@ -74,10 +78,26 @@ impl<'a> ReplaceStart<'a> {
                 .await?;
             start.archived_until = saved.last_update;
             start.safety_archive = Some(saved.kept);
+            start.saved_to = Some(saved.path);
         }
         let active = start.live.fetch_active_tenants().await?;
         start.check_identity_and_add_witnesses(&active).await?;
         Ok(Some(start))
+    }
+
+    /// Prints the command that puts the safety archives of `all` collections of a job back, if there are any. It is one
+    /// command, because the collections may refer to each other.
+    pub fn announce_undo(session: &Session, all: &[Self]) {
+        let saved = Vec::from_iter(all.iter().filter(|it| it.saved_to.is_some()));
+        if saved.is_empty() {
+            return;
+        }
+        let has_selected_tenants = saved.iter().any(|it| it.survey.has_other_tenants);
+        let command = PrintedCommand::new(Verb::Restore)
+            .operands(saved.iter().flat_map(|it| &it.saved_to))
+            .with(has_selected_tenants.then(|| Flag::Tenants(vec!["*".to_owned()])))
+            .with([Flag::Replace, Flag::Verify]);
+        session.emit_note(&format!("to undo the replacement, run `{command}`"));
     }
 
     /// Backs up the tenants that are replaced to `destination`.
