@@ -14,6 +14,10 @@ use crate::count::grouped;
 use crate::error::Error;
 use crate::job::{JobId, JobKind, LaneId, Summary, Tally, Verdict};
 
+/// The note in the summary of a backup that was verified by its stored bytes and by the hashes of its objects.
+pub(crate) const UNDECRYPTED_NOTE: &str =
+    "archives are verified without the private key, so decryption was not tried";
+
 /// What a run would do: names and values in display order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {

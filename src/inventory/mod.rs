@@ -10,11 +10,14 @@ mod chooser;
 mod cold_storage;
 pub(crate) mod description;
 mod details;
+pub(crate) mod encryption;
+mod expected;
 mod freshness;
 pub(crate) mod listing;
 mod loss;
 mod named_archives;
 pub(crate) mod new_archives;
+mod new_cluster;
 mod newer_archives;
 mod older_archives;
 mod overview;
@@ -27,9 +30,11 @@ mod rekey;
 pub(crate) mod related;
 mod replacement;
 mod restore_remarks;
+mod retirement;
 pub(crate) mod runs;
 mod source_history;
 mod stand_ins;
+mod state_before_loss;
 mod stock;
 mod tenants;
 mod unlisted;
@@ -54,6 +59,7 @@ pub(crate) use chooser::{ArchiveChoice, ChosenArchives, WantedState};
 pub(crate) use details::{
     is_pruned_archive, read_aliases_and_tenants, read_archive_details, read_archive_outline,
 };
+pub(crate) use expected::{as_loss_of_last_archive, retire_command};
 pub(crate) use freshness::is_within_max_age;
 pub(crate) use freshness::{CheckedScope, Freshness, check_fresh};
 pub(crate) use listing::list_drills;
@@ -64,14 +70,16 @@ pub(crate) use named_archives::{
     find_archives_and_stand_ins, find_exactly_with_stand_ins, find_newest_archives,
     resolve_archived_aliases,
 };
-pub(crate) use older_archives::{OlderArchive, next_older_archive, warn_if_shrunk_or_unencrypted};
+pub(crate) use new_cluster::warn_if_first_of_address;
+pub(crate) use older_archives::{OlderArchive, next_older_archive, warn_if_shrunk};
 pub(crate) use overview::Overview;
 pub use prune::{Fate, PrunePlan, PruneRequest, PrunedArchives, Verdict, plan_prune, prune};
 pub(crate) use prune::{plan_deleted_collections_prune, plan_single_archive_removal};
 pub(crate) use rekey::rekey;
 pub(crate) use replacement::substitute_user_chosen_archives;
+pub(crate) use retirement::Retirement;
 pub(crate) use runs::{ArchiveFate, ListedRun, list_runs};
-pub(crate) use stand_ins::{OlderCopy, SharedName, StandIns, as_loss_of_last_archive};
+pub(crate) use stand_ins::{OlderCopy, SharedName, StandIns};
 pub(crate) use stock::DestinationContents;
 pub(crate) use tenants::{
     encode_omitted_tenants_note, encode_restore_point_notes, has_readable_tenant_names,

@@ -27,7 +27,7 @@ use crate::cli::report::{JobHistoryRecorder, write_html_report};
 use crate::cli::wrap::fold_table_to_width;
 use crate::commands::run::CollectionResult;
 use crate::error::{Error, Result};
-use crate::event::{Event, Notice, Plan, Reporter};
+use crate::event::{Event, Notice, Plan, Reporter, UNDECRYPTED_NOTE};
 use crate::job::{JobId, Summary};
 use crate::journal::StateDir;
 use crate::sync::{Heartbeat, Mutex};
@@ -66,6 +66,8 @@ pub struct Screen {
     plans: Mutex<Vec<Plan>>,
     /// True while a question has no answer.
     is_asking: AtomicBool,
+    /// True once people have been told that verifications lack the private key.
+    has_noted_missing_key: AtomicBool,
     recorder: Mutex<JobHistoryRecorder>,
     /// The state directory of the jobs that get an HTML report; set by `--report`.
     reported: OnceLock<StateDir>,
@@ -115,6 +117,7 @@ impl Screen {
             failures: Mutex::default(),
             plans: Mutex::default(),
             is_asking: AtomicBool::new(false),
+            has_noted_missing_key: AtomicBool::new(false),
             recorder: Mutex::new(JobHistoryRecorder::new(clock)),
             reported: OnceLock::new(),
             names: MessageRewriter::default(),
@@ -535,7 +538,12 @@ impl Reporter for Screen {
                     notes: notes.collect(),
                     ..**summary
                 };
-                self.send_to_all_listeners(&Event::Finished { job, summary });
+                let for_people = self.take_out_note_on_missing_key(summary);
+                self.people.event(&Event::Finished {
+                    job,
+                    summary: &for_people,
+                });
+                self.send_to_machine_listeners(&Event::Finished { job, summary });
             }
             Event::Stopping if self.is_asking.load(Ordering::SeqCst) => {
                 self.send_to_machine_listeners(event)
@@ -558,6 +566,19 @@ impl Screen {
             }
         }
         self.send_to_machine_listeners(&Event::Planned(plan));
+    }
+
+    /// Returns `summary` without the note that its verification lacks the private key. That holds for all collections of
+    /// a command, so people read it only once.
+    fn take_out_note_on_missing_key(&self, summary: &Summary) -> Summary {
+        let mut rest = summary.clone();
+        rest.notes.retain(|it| it != UNDECRYPTED_NOTE);
+        if rest.notes.len() < summary.notes.len()
+            && !self.has_noted_missing_key.swap(true, Ordering::SeqCst)
+        {
+            self.people.event(&Event::Note(UNDECRYPTED_NOTE));
+        }
+        rest
     }
 
     fn dispatch_warning(&self, warning: &str) {

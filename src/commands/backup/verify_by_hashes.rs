@@ -12,7 +12,7 @@ use crate::compare::diff::{Change, LATE, LackingPart, SinceBackup};
 use crate::compare::verify::stage::Verification;
 use crate::count::{counted, grouped};
 use crate::error::Result;
-use crate::event::Notice;
+use crate::event::{Notice, UNDECRYPTED_NOTE};
 use crate::format::{Digest, Shape};
 use crate::job::{Job, Verdict};
 use crate::journal::StageProgress;
@@ -22,9 +22,6 @@ use crate::model::{Key, Times};
 
 /// The maximum number of differing objects that the report names.
 const NAMED: u64 = 10;
-
-const UNDECRYPTED: &str = "decryption was not tried: every stored byte was checked, and the \
-                           collection was compared with the hashes that were made while writing";
 
 /// The findings of comparing the hashes of archived objects with those of the collection, for one range of keys or for
 /// all keys.
@@ -186,7 +183,7 @@ impl Backup<'_> {
         }
         let reasons = explained.iter();
         findings.extend(reasons.map(|(why, count)| format!("{why}: {}", grouped(*count))));
-        findings.push(UNDECRYPTED.to_owned());
+        findings.push(UNDECRYPTED_NOTE.to_owned());
 
         let report = json!({
             "objects": objects, "digest": digests[1].to_string(), "differences": differences,

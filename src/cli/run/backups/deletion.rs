@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::rows::{HEADING, NUMERIC_COLUMNS, archive_as_json, archive_row_cells};
 use super::scope;
 use crate::catalog::Policy;
-use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, destination};
+use crate::cli::flags::backups::{BackupsPruneArgs, BackupsRmArgs, DEFAULT_KEEP_LAST, destination};
 use crate::cli::flags::retention_time;
 use crate::cli::numbers;
 use crate::cli::render::render_table;
@@ -52,11 +52,33 @@ pub(super) async fn prune(run: &CommandContext, args: &BackupsPruneArgs) -> Resu
         groups_of: Vec::new(),
         policy: args.policy(),
     };
-    let plan = plan_deletion(&session, &request, args.retire).await?;
+    if args.retire {
+        return Box::pin(super::retirement::retire(run, &session, args, request)).await;
+    }
+    plan_and_delete(run, &session, args, request).await
+}
+
+/// Plans the prune of the `request`, and shows it or carries it out.
+pub(super) async fn plan_and_delete(
+    run: &CommandContext,
+    session: &Session,
+    args: &BackupsPruneArgs,
+    request: PruneRequest,
+) -> Result<CommandOutcome> {
+    let plan = plan_deletion(session, &request, args.retire).await?;
+    let rule = (args.uses_default_policy() && !args.retire).then(|| {
+        format!("keep the last {DEFAULT_KEEP_LAST} of each collection, because no --keep flag or profile gives a rule")
+    });
+    // A question has the rule in its plan.
+    if let Some(rule) = &rule
+        && (args.deletion.dry_run || args.deletion.force)
+    {
+        run.screen.note(&format!("the default applies: {rule}"));
+    }
     if args.deletion.dry_run {
         return show_prune_verdicts(run, &plan);
     }
-    confirm_and_delete(run, &session, request, plan, args.deletion.force)
+    confirm_and_delete(run, session, request, plan, rule, args.deletion.force)
         .await
         .map(|_| CommandOutcome::default())
 }
@@ -85,7 +107,8 @@ pub(super) async fn remove(run: &CommandContext, args: &BackupsRmArgs) -> Result
     if args.deletion.dry_run {
         return show_prune_verdicts(run, &plan);
     }
-    let pruned = confirm_and_delete(run, &session, request, plan, args.deletion.force).await?;
+    let pruned =
+        confirm_and_delete(run, &session, request, plan, None, args.deletion.force).await?;
     if pruned.deleted.is_empty() && pruned.by_others == 0 {
         return Err(Error::new(
             Kind::Failed,
@@ -95,17 +118,19 @@ pub(super) async fn remove(run: &CommandContext, args: &BackupsRmArgs) -> Result
     Ok(CommandOutcome::default())
 }
 
-/// Asks the user to confirm the deletion of the planned archives, deletes them, and prints the result.
+/// Asks the user to confirm the deletion of the planned archives, deletes them, and prints the result. `default_rule`
+/// describes the rule of retention, if the user has given none.
 async fn confirm_and_delete(
     run: &CommandContext,
     session: &Session,
     request: PruneRequest,
     plan: PrunePlan,
+    default_rule: Option<String>,
     force: bool,
 ) -> Result<PrunedArchives> {
     let count = plan.deleted().count();
     if count > 0 && !force {
-        let question = deletion_prompt_plan(&request, &plan);
+        let question = deletion_prompt_plan(&request, &plan, default_rule);
         let wanted = format!("{} will be deleted.", counted(count as u64, "archive"));
         run.confirmation_prompter(session, false, &[])
             .confirm_yes_or_no(&question, wanted, "--force")
@@ -210,8 +235,15 @@ fn action_and_reasons(verdict: &Verdict) -> (&'static str, Vec<String>) {
     }
 }
 
-fn deletion_prompt_plan(request: &PruneRequest, plan: &PrunePlan) -> Plan {
+fn deletion_prompt_plan(
+    request: &PruneRequest,
+    plan: &PrunePlan,
+    default_rule: Option<String>,
+) -> Plan {
     let mut question = Plan::new(format!("delete archives in `{}`", request.from.display()));
+    if let Some(rule) = default_rule {
+        question.words("default rule", rule);
+    }
     for archived in plan.deleted().take(MAX_ARCHIVES_IN_PROMPT) {
         let entry = &archived.entry;
         let what = format!(
@@ -271,7 +303,7 @@ impl CommandContext {
             note += &format!(", {} deleted by another process", pruned.by_others);
         }
         if pruned.later > 0 {
-            note += "; the files of folder archives stay on disk until a prune runs at least one hour from now";
+            note += "; a prune an hour or more from now frees all their space";
         }
         self.screen.note(&note);
         Ok(())
