@@ -172,6 +172,24 @@ impl Listing {
         outline.is_some_and(|it| it.features.encryption.is_some()) && !keyring::has_user_secrets()
     }
 
+    /// True if `error`, from opening the archive `file`, says that it is encrypted for another key.
+    pub(super) fn is_wrong_key(&self, file: &str, error: &Error) -> bool {
+        let outline = self.outlines.get(file);
+        outline.is_some_and(|it| it.features.encryption.is_some())
+            && error.kind() == Kind::Unauthorised
+    }
+
+    /// Adds to the `error` about a name without archives that it may be an alias, if a missing key hides aliases.
+    pub(super) fn mention_hidden_aliases(&self, error: Error) -> Error {
+        if error.kind() != Kind::NotFound || !self.outlines.keys().any(|it| self.lacks_key_for(it))
+        {
+            return error;
+        }
+        error.with_further_hint(
+            "if that is an alias, pass --decrypt-with or --passphrase-file, because encrypted archives hide their aliases",
+        )
+    }
+
     /// True if the archive `file` is a differential whose base is missing or damaged.
     pub(super) fn lacks_base(&self, file: &str) -> bool {
         self.orphans.contains_key(file)
@@ -282,7 +300,7 @@ impl Listing {
         for pattern in patterns {
             let found = Vec::from_iter(all.iter().copied().filter(|it| is_meant(pattern, it)));
             if found.is_empty() {
-                return Err(unknown_collection_error(pattern));
+                return Err(self.mention_hidden_aliases(unknown_collection_error(pattern)));
             }
             chosen.extend(found.into_iter().map(str::to_owned));
         }

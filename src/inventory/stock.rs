@@ -24,6 +24,7 @@ use crate::inventory::listing::{Listing, map_on_threads};
 use crate::inventory::runs::{Runs, with_clusters_from_runs};
 use crate::inventory::tenants::tenants_of_archive;
 use crate::inventory::{open_existing_destination, quoted};
+use crate::model::is_meant;
 use crate::session::Session;
 use crate::storage::Storage;
 
@@ -100,7 +101,7 @@ impl DestinationContents {
     }
 
     /// Adds to the holdings the aliases and references of the archives of version 2.0 that may be chosen for a restore,
-    /// which requires opening them. An archive that needs a key which was not passed is skipped.
+    /// which requires opening them. An archive that needs a key which was not passed is skipped, and marked as such.
     pub fn load_aliases_and_references(
         &mut self,
         until: Option<Timestamp>,
@@ -138,21 +139,43 @@ impl DestinationContents {
                 let has_summary = holdings.archives[at].summary.is_some();
                 let listed =
                     |it: &Archive| (!has_summary).then(|| Arc::new(tenants_of_archive(it)));
-                match archive {
-                    Ok(it) => Ok(Some((aliases_and_references(&it), listed(&it)))),
-                    Err(error) if error.is_failed_read() => Err(error),
-                    Err(_) => Ok(None),
-                }
+                archive.map(|it| (aliases_and_references(&it), listed(&it)))
             };
             for (nth, found) in map_on_threads(&*self.storage, &places, look) {
                 let holding = &mut self.holdings.archives[places[nth]];
-                if let Some((links, tenants)) = found? {
-                    holding.links = links;
-                    holding.tenants = tenants.unwrap_or(holding.tenants.clone());
+                match found {
+                    Ok((links, tenants)) => {
+                        holding.links = links;
+                        holding.tenants = tenants.unwrap_or(holding.tenants.clone());
+                    }
+                    Err(error) if error.is_failed_read() => return Err(error),
+                    Err(error) => {
+                        holding.lacks_key |= self.listing.is_wrong_key(&holding.entry.file, &error)
+                    }
                 }
             }
         }
         Ok(())
+    }
+
+    /// Loads the aliases of all collections if one of these `names` or patterns means no archived collection, and so may
+    /// be an alias.
+    pub fn load_aliases_for_unknown_names<'n>(
+        &mut self,
+        until: Option<Timestamp>,
+        names: impl IntoIterator<Item = &'n str>,
+    ) -> Result<()> {
+        let is_known = |name: &str| {
+            self.holdings.archives.iter().any(|archive| {
+                let alias = archive.entry.alias_used_for_backup();
+                is_meant(name, &archive.entry.collection)
+                    || alias.is_some_and(|it| is_meant(name, it))
+            })
+        };
+        if names.into_iter().all(is_known) {
+            return Ok(());
+        }
+        self.load_aliases_and_references(until, |_| true)
     }
 
     /// Returns the recipients for whom an archive is encrypted; `None` if it is not encrypted.
@@ -178,6 +201,17 @@ impl DestinationContents {
             return Ok(found);
         }
         Archive::open_in(self.storage.clone(), &entry.file)
+    }
+
+    /// Like [`DestinationContents::open_archive`], for a command that works without a key: also reads only the
+    /// unencrypted part of an archive that the passed key does not open.
+    pub fn open_as_far_as_key_allows(&self, entry: &Entry) -> Result<Archive> {
+        match self.open_archive(entry) {
+            Err(error) if self.listing.is_wrong_key(&entry.file, &error) => {
+                Archive::find_ours(&self.storage, &entry.file)?.ok_or(error)
+            }
+            opened => opened,
+        }
     }
 
     /// The names of the archives with objects of which only the report is left, among those that begin with the name of
@@ -273,9 +307,12 @@ fn to_catalog_archive(listing: &Listing, archived: &Archived) -> CatalogArchive 
     holding.lacks_key = listing.lacks_key_for(&archived.entry.file);
     holding.is_verified = archived.status() == Status::Verified;
     holding.is_accepted = listing.has_hidden_file(ACCEPTED, &holding.entry.file);
+    holding.is_released = listing.has_hidden_file(catalog::RELEASED, &holding.entry.file);
+    holding.is_spared = listing.has_hidden_file(catalog::SPARED, &holding.entry.file);
     if let Some(origin) = listing.origins.get(&holding.entry.file) {
         holding.finished = origin.finished.unwrap_or(holding.finished);
         holding.traits.clone_from(&origin.traits);
+        holding.vectors.clone_from(&origin.vectors);
         holding.tenants = origin.tenants.clone();
         holding.summary.clone_from(&origin.summary);
         holding.links.clone_from(&origin.links);

@@ -24,6 +24,7 @@ pub(crate) enum Verb {
     ChangeProfile,
     ListArchives,
     Prune,
+    RemoveArchive,
     Drill,
     ListJobs,
     ShowJob,
@@ -57,6 +58,7 @@ impl Verb {
             Verb::ChangeProfile => " config init --force",
             Verb::ListArchives => " backups ls",
             Verb::Prune => " backups prune",
+            Verb::RemoveArchive => " backups rm",
             Verb::Drill => " backups drill",
             Verb::ListJobs => " jobs ls",
             Verb::ShowJob => " jobs show",
@@ -84,7 +86,7 @@ impl Verb {
             | Verb::FinishJob
             | Verb::PruneJobs => vec![&places.jobs],
             Verb::CancelDamagedJob => vec![&server.profile, &server.connection, &places.jobs],
-            Verb::Prune | Verb::ChangeProfile => vec![&server.profile],
+            Verb::Prune | Verb::RemoveArchive | Verb::ChangeProfile => vec![&server.profile],
             Verb::ListArchives => vec![&places.archives, &server.profile],
             // A drill runs on another server.
             Verb::Drill | Verb::Verify => vec![&server.profile, &server.keys],
@@ -105,6 +107,7 @@ impl Verb {
                 &places.label,
                 &server.profile,
                 &server.connection,
+                &server.keys,
                 &places.jobs,
             ],
             Verb::Backup

@@ -78,6 +78,8 @@ pub(crate) struct BackupsLsArgs {
     /// List runs instead of archives; a run is one `col backup` of several collections
     #[arg(long, conflicts_with_all = ["tags", "note"])]
     pub runs: bool,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
 }
 
 /// The arguments of `backups show`.
@@ -89,6 +91,8 @@ pub struct BackupsShowArgs {
     /// Folder of the archives, or an address such as s3://BUCKET/FOLDER
     #[arg(long, value_name = "DEST", default_value = "./backups")]
     pub from: String,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
 }
 
 /// Check that the last complete backup of each collection is not too old
@@ -113,6 +117,8 @@ pub(crate) struct BackupsCheckArgs {
     /// Also require that each collection's last drill succeeded and is no older than this
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
     pub max_drill_age: Option<Duration>,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
 }
 
 /// Delete old archives, after confirmation
@@ -270,9 +276,25 @@ pub fn destination(from: &str) -> Result<PathBuf> {
 }
 
 impl BackupsPruneArgs {
-    /// The retention policy that the flags describe.
+    /// The retention policy that the flags describe, or else the default one.
     pub fn policy(&self) -> Policy {
-        let policy = Policy {
+        if self.uses_default_policy() {
+            Policy {
+                last: DEFAULT_KEEP_LAST,
+                ..Policy::default()
+            }
+        } else {
+            self.given_policy()
+        }
+    }
+
+    /// True if no flag, variable or profile says what to keep.
+    pub fn uses_default_policy(&self) -> bool {
+        self.given_policy() == Policy::default()
+    }
+
+    fn given_policy(&self) -> Policy {
+        Policy {
             last: self.keep_last.map_or(0, NonZeroU32::get),
             daily: self.keep_daily,
             weekly: self.keep_weekly,
@@ -280,14 +302,6 @@ impl BackupsPruneArgs {
             yearly: self.keep_yearly,
             within: self.keep_within.unwrap_or_default(),
             tags: self.keep_tags.clone(),
-        };
-        if policy == Policy::default() {
-            Policy {
-                last: DEFAULT_KEEP_LAST,
-                ..policy
-            }
-        } else {
-            policy
         }
     }
 }

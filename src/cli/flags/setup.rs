@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::backups::ScopeArgs;
-use super::keys::EncryptFlags;
+use super::keys::{DecryptFlags, EncryptFlags};
 use super::machines::CheckpointFlags;
 use super::values;
 
@@ -66,6 +66,8 @@ pub(crate) struct StatusArgs {
     /// Maximum time since the last complete sync of a standby [default: --max-age]
     #[arg(long, value_name = "TIME", value_parser = values::positive_duration)]
     pub max_lag: Option<Duration>,
+    #[command(flatten)]
+    pub keys: DecryptFlags,
     #[command(flatten)]
     pub place: CheckpointFlags,
 }

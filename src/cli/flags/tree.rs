@@ -220,6 +220,17 @@ impl Command {
         }
     }
 
+    /// True if the command only describes archives. It works without their key, and shows more with it.
+    pub fn is_key_optional(&self) -> bool {
+        matches!(
+            self,
+            Self::Status(_)
+                | Self::Backups(
+                    BackupsCommand::Ls(_) | BackupsCommand::Show(_) | BackupsCommand::Check(_)
+                )
+        )
+    }
+
     /// The keys that the flags name; `None` if the command has no such flags.
     pub fn encryption_key_settings(&self) -> Option<EncryptionKeySettings> {
         Some(match self {
@@ -234,6 +245,10 @@ impl Command {
             Self::Col(ColCommand::Diff(args)) => args.keys.settings(None),
             Self::Backups(BackupsCommand::Drill(args)) => args.keys.settings(None),
             Self::Backups(BackupsCommand::Rekey(args)) => args.keys.settings(None),
+            Self::Backups(BackupsCommand::Ls(args)) => args.keys.settings(None),
+            Self::Backups(BackupsCommand::Show(args)) => args.keys.settings(None),
+            Self::Backups(BackupsCommand::Check(args)) => args.keys.settings(None),
+            Self::Status(args) => args.keys.settings(None),
             Self::Jobs(JobsCommand::Cancel(args)) => args.keys.settings(None),
             _ => {
                 let later = self.resume_or_finish_flags()?;

@@ -13,8 +13,7 @@ use crate::cli::config::find_named_or_default_profile;
 use crate::cli::flags::backups::{RekeyArgs, destination};
 use crate::cli::flags::keys::EncryptionKeySettings;
 use crate::cli::flags::values::expand_some;
-use crate::cli::flags::{Command, CommandLine, Environment, variable_name_for_flag};
-use crate::cli::usage::usage_error_nothing_changed;
+use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::commands::request::EncryptTo;
 use crate::count::counted;
 use crate::disk;
@@ -88,9 +87,38 @@ impl CommandContext {
         };
         // A mistake in the profile is reported by a command that connects.
         let settings = with_profile_defaults(typed, self.profile().unwrap_or_default().keys);
+        if self.line.command.is_key_optional() {
+            return self.load_optional_keys(&settings);
+        }
         load_into_keyring(&settings)?;
         self.place
             .set_checkpoint_key(&self.line, settings.index_key.as_deref())
+    }
+
+    /// Fills the keyring of a command that also works without a key. Only a typed file must be usable, because a profile
+    /// or a variable may be shared with the machine that has the key.
+    fn load_optional_keys(&self, settings: &EncryptionKeySettings) -> Result<()> {
+        let load = |flag: &str, path: &Path, add: fn(&Path) -> Result<()>| {
+            let is_given = self
+                .line
+                .given_flag_values(&flag.replace('-', "_"))
+                .is_some();
+            if is_given && !self.line.globals.variables.contains_key(flag) {
+                return add(path);
+            }
+            // A pipe may have no writer.
+            if path.is_file()
+                && let Err(error) = add(path)
+            {
+                self.screen.note(&format!("a key is not used: {error}"));
+            }
+            Ok(())
+        };
+        for path in &settings.decrypt_with {
+            load("decrypt-with", path, keyring::add_keys_or_passphrase)?;
+        }
+        let mut passphrases = settings.passphrase_file.iter();
+        passphrases.try_for_each(|path| load("passphrase-file", path, keyring::add_passphrase))
     }
 
     /// Who can decrypt new archives; `None` if no key is configured.
@@ -110,7 +138,6 @@ impl CommandContext {
             ));
         }
         if keys.is_empty() && settings.passphrase_file.is_none() {
-            refuse_empty_encryption_variables(&self.environment)?;
             let message = "--index-key is for encrypted archives";
             return if typed.index_key.is_some() && self.place.0.is_none() {
                 Err(Error::new(Kind::Usage, message).with_hint("pass --encrypt-to, too"))
@@ -128,18 +155,6 @@ impl CommandContext {
         }
         Ok(Some(EncryptTo { keys, index_key }))
     }
-}
-
-/// Fails if a variable that would encrypt new archives is set and empty. It is for a command that has no other key, and
-/// would write plain archives.
-fn refuse_empty_encryption_variables(environment: &Environment) -> Result<()> {
-    let variables = ["encrypt-to", "passphrase-file"].map(variable_name_for_flag);
-    let Some(variable) = variables.iter().find(|it| environment.is_set_and_empty(it)) else {
-        return Ok(());
-    };
-    let message = format!("`{variable}` is empty, so the archive would not be encrypted");
-    let hint = format!("give `{variable}` a value, or unset it to write a plain archive");
-    Err(usage_error_nothing_changed(message).with_hint(hint))
 }
 
 fn load_into_keyring(settings: &EncryptionKeySettings) -> Result<()> {

@@ -311,7 +311,7 @@ impl StatusContext<'_> {
                 };
                 summary.with_collections(&names).with_remedy(format!(
                     "after a disaster, run {}",
-                    self.recovery.suggested_restore_all_command()
+                    self.recovery.command_after_disaster()
                 ))
             }
             None if self.overview.is_none() => {
@@ -320,7 +320,7 @@ impl StatusContext<'_> {
             None if !held.is_empty() => Finding::neutral_note(
                 "destination",
                 format!(
-                    "`{place}` has archives, but each collection needs a decision before it is restored"
+                    "`col restore --all` would restore nothing from `{place}`; solve the problems above"
                 ),
             ),
             None if self.request.is_narrowed => Finding::neutral_note(

@@ -3,13 +3,16 @@
 //! Such a merge keeps the schema that the collection has on the server. After a deletion, that is often a schema which
 //! the server has guessed. The merge then fails, or ends "verified" although searches give other results. The way back
 //! to the archived schema deletes the collection, so `status` prints no command for it, and points to the runbook.
+//! Without the key of an archive, `status` cannot tell the two cases apart, and never suggests that flag.
 
 use std::collections::BTreeMap;
 
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
+use crate::catalog::Entry;
 use crate::inventory::points::TenantRestore;
 use crate::model::Definition;
+use crate::printed::Flag;
 use crate::receiver::{SchemaChanges, VectorPatch};
 
 /// The command that prints the steps which bring back the archived schema.
@@ -92,13 +95,28 @@ impl<'a> StatusContext<'a> {
         (!serious.is_empty()).then_some(SchemaConflict(serious))
     }
 
-    /// Says why a merge of the archives at the indexes `places` has `--force-schema`. The text ends a remedy.
+    /// `--force-schema`, unless the schema in one of the archives at the indexes `places` is unknown.
+    pub fn force_schema_flag(&self, places: impl IntoIterator<Item = usize>) -> Option<Flag> {
+        let are_known = places
+            .into_iter()
+            .all(|at| self.archived_schema(at).is_ok());
+        are_known.then_some(Flag::ForceSchema)
+    }
+
+    /// Says why a merge of the archives at the indexes `places` has `--force-schema`, or why
+    /// [`Self::force_schema_flag`] withholds it. The text ends a remedy.
     pub fn explain_forced_schema(&self, places: impl IntoIterator<Item = usize>) -> String {
         let mut serious = BTreeMap::new();
         let mut minor = BTreeMap::new();
         let mut unknown = BTreeMap::new();
         for place in places {
             let name = self.collection_at(place);
+            if let Err(why) = self.archived_schema(place) {
+                return format!(
+                    "cannot compare the schema of `{name}` {why}; if the merge refuses that schema, read \
+                     {RUNBOOK_SECTION}"
+                );
+            }
             match self.schema_changes_since(place) {
                 Ok(changes) if !changes.serious.is_empty() => {
                     serious.insert(name, changes.serious);
@@ -154,22 +172,28 @@ impl<'a> StatusContext<'a> {
         let newest = self.choice.collections.get(name).and_then(|it| it.newest);
         let found = match (live, newest) {
             (Some(live), _) => live.clone(),
-            (None, Some(newest)) if newest != place => self.archived_schema(newest)?,
+            (None, Some(newest)) if newest != place => self
+                .archived_schema(newest)
+                .map_err(|_| "its newest archive cannot be read")?,
             (None, _) => return Err("an application may create the collection again"),
         };
         SchemaChanges::between(&archived, &found).map_err(|_| "it cannot be read")
     }
 
-    /// The schema in the archive at index `place`, or the reason why it is unknown.
+    /// The schema in the archive at index `place`, or the end of a sentence that says why it cannot be compared.
     fn archived_schema(&self, place: usize) -> Result<Definition, &'static str> {
-        if self.choice.holdings.archives[place].lacks_key {
-            return Err("only the key of the archives shows that, in the plan of the merge");
-        }
-        let entry = self.catalog_entry_at(place);
+        self.schema_in_archive(self.catalog_entry_at(place))
+    }
+
+    /// Like [`Self::archived_schema`], for the archive of `entry`.
+    pub(super) fn schema_in_archive(&self, entry: &Entry) -> Result<Definition, &'static str> {
         let archive = self
             .overview
-            .and_then(|it| it.stock.open_archive(entry).ok());
-        let archive = archive.ok_or("its archive cannot be opened")?;
+            .and_then(|it| it.stock.open_as_far_as_key_allows(entry).ok());
+        let archive = archive.ok_or("because its archive cannot be opened")?;
+        if !archive.is_readable() {
+            return Err("without the key of its archive (--decrypt-with or --passphrase-file)");
+        }
         Ok(archive.last_definition().clone())
     }
 }

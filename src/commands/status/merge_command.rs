@@ -18,7 +18,7 @@ use crate::weaviate::definitions_match;
 pub(super) struct SuggestedRestore {
     /// The commands, each between backticks.
     pub commands: String,
-    /// Why a command has `--force-schema`, or why a collection has no command. The remedy must end with this text.
+    /// Why a command has or lacks `--force-schema`, or why a collection has no command. The remedy must end with this text.
     pub explanation: Option<String>,
 }
 
@@ -60,7 +60,9 @@ impl StatusContext<'_> {
 
         let mut flags = vec![Flag::Merge, Flag::on_conflict("newer"), Flag::Verify];
         flags.extend(file.map(|it| Flag::Repeated("schema-patch".into(), it)));
-        flags.extend((!has_same_schemas).then_some(Flag::ForceSchema));
+        if !has_same_schemas {
+            flags.extend(self.force_schema_flag(places.iter().copied()));
+        }
         let merge = self.restore_command_for_archives(&places, flags);
         SuggestedRestore {
             commands: match patch {
@@ -338,8 +340,7 @@ impl StatusContext<'_> {
     /// The patch for an archive `entry` with an unnamed vector, if its collection on the server has a named one instead.
     fn vector_patch(&self, entry: &Entry) -> Option<VectorPatch> {
         let live = self.server?.schemas.get(&entry.collection)?;
-        let archive = self.overview?.stock.open_archive(entry).ok()?;
-        VectorPatch::for_merge(archive.last_definition(), live)
+        VectorPatch::for_merge(&self.schema_in_archive(entry).ok()?, live)
     }
 
     /// True if the collection on the server has the same schema as the archive `entry`, or if the server could not be
@@ -348,11 +349,7 @@ impl StatusContext<'_> {
         let Some(live) = self.server.and_then(|it| it.schemas.get(&entry.collection)) else {
             return self.server.is_none();
         };
-        let archive = self
-            .overview
-            .and_then(|it| it.stock.open_archive(entry).ok());
-        archive.is_some_and(|it| {
-            definitions_match(it.last_definition(), live).is_ok_and(|all| all.is_empty())
-        })
+        self.schema_in_archive(entry)
+            .is_ok_and(|it| definitions_match(&it, live).is_ok_and(|all| all.is_empty()))
     }
 }

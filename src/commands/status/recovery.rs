@@ -128,7 +128,7 @@ impl<'a> RestoreAllForecast<'a> {
         let mut forecaster = Forecaster::new(session, client, &server.version);
         for some in places.chunks(OPEN_AT_ONCE) {
             session.stop.check()?;
-            let open = |at: usize| stock.open_archive(holdings.entry_of_archive(at));
+            let open = |at: usize| stock.open_as_far_as_key_allows(holdings.entry_of_archive(at));
             for (nth, archive) in map_on_threads(&*stock.storage, some, open) {
                 let name = &holdings.entry_of_archive(some[nth]).collection;
                 match archive {
@@ -175,9 +175,23 @@ impl<'a> RestoreAllForecast<'a> {
     /// The `col restore --all` command, between backticks, that restores and verifies all archived collections, with the
     /// roles and users of the backup.
     pub fn suggested_restore_all_command(&self) -> String {
+        self.format_restore_command(self.flags_to_restore_all(), &self.collections_to_restore())
+    }
+
+    /// Like [`Self::suggested_restore_all_command`], but also finds the archives if a disaster has taken the profile.
+    pub fn command_after_disaster(&self) -> String {
+        let mut flags = self.flags_to_restore_all();
+        flags.push(Flag::From(self.request.from.display().to_string()));
+        if self.choice.holdings.servers().len() > 1 {
+            flags.push(Flag::ClusterLabel(self.choice.server.to_owned()));
+        }
+        self.format_restore_command(flags, &self.collections_to_restore())
+    }
+
+    fn flags_to_restore_all(&self) -> Vec<Flag> {
         let mut flags = vec![Flag::All, Flag::Verify, Flag::Resume];
         flags.extend(self.access_flags.clone());
-        self.format_restore_command(flags, &self.collections_to_restore())
+        flags
     }
 
     /// The `col restore --all` command, between backticks, that merges these tenants into all collections. It keeps
@@ -245,7 +259,7 @@ impl<'a> RestoreAllForecast<'a> {
 }
 
 /// Formats the command `restore` between backticks. A reminder to pass the key follows if one of the archives at the
-/// indexes `places` is encrypted, and no key was passed.
+/// indexes `places` is encrypted, and no key that opens it was passed.
 pub(super) fn format_with_decryption_hint(
     restore: &PrintedCommand,
     choice: &Choice<'_>,

@@ -78,7 +78,7 @@ impl StatusContext<'_> {
                 .archives_in_cold_storage(&*stock.storage, &[entry.file.as_str()])
                 .is_empty()
             && stock
-                .open_archive(entry)
+                .open_as_far_as_key_allows(entry)
                 .is_ok_and(|it| has_all_holders || it.skipped_tenants().is_empty());
         is_restorable.then(|| {
             format!(

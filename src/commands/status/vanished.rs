@@ -202,7 +202,10 @@ impl StatusContext<'_> {
 
         let is_plain = is_in_last && reported.is_empty() && self.is_server_as_archived();
         let mut flags = TenantRestore::flags_for_merging_restore();
-        flags.retain(|it| !is_plain || *it != Flag::ForceSchema);
+        // Without names, the command is for archives whose schemas are hidden too.
+        if is_plain || names.is_empty() {
+            flags.retain(|it| *it != Flag::ForceSchema);
+        }
         flags.extend(
             self.recovery
                 .revectorize_flag_if_needed(collections.iter().copied()),
@@ -211,7 +214,7 @@ impl StatusContext<'_> {
             let restore = self.restore_command_with_placeholder(&vanished, flags);
             format!(
                 "only if that was not intended, bring one back with `{restore}` and the key of the \
-                 archives (--decrypt-with or --passphrase-file)"
+                 archives (--decrypt-with or --passphrase-file), with which `status` also names the tenants and compares the schemas"
             )
         } else {
             let commands = if is_plain && self.has_lost_everywhere(&restores, &names) {
@@ -229,13 +232,8 @@ impl StatusContext<'_> {
             format!("only if that was not intended, bring {which} back with {commands}")
         };
 
-        let explanation = (!is_plain).then(|| {
-            if names.is_empty() {
-                self.explain_forced_schema(vanished.iter().map(|it| it.place))
-            } else {
-                self.explain_forced_schema_of_tenants(&restores)
-            }
-        });
+        let explanation = (!is_plain && !names.is_empty())
+            .then(|| self.explain_forced_schema_of_tenants(&restores));
         let note = Finding::neutral_note("tenants", message).with_remedy(remedy);
         Some(
             note.with_explanation(explanation)

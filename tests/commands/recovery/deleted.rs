@@ -6,7 +6,6 @@ use support::program::{Exit, Moment, World};
 
 use super::shop::{
     archives, column, contents, fix, follow, lines, plain, problems, saved, tenanted,
-    write_profiles,
 };
 
 const RUNBOOK: &str = "`elysiactl help -k recover#one-collection-was-deleted`";
@@ -301,20 +300,6 @@ fn a_further_property_is_a_reason_for_the_flag_but_not_for_the_runbook() {
     let remedy = column(&problems(&world), "remedy");
     assert!(remedy.ends_with("further properties `colour`"), "{remedy}");
     assert!(!remedy.contains(RUNBOOK), "{remedy}");
-}
-
-#[test]
-#[ignore = "thorough"]
-fn status_claims_no_difference_from_a_schema_that_it_cannot_decrypt() {
-    let world = plain(&["Note"]);
-    let key = world.run("key new key").succeeds().stdout;
-    write_profiles(&world, &[("default", &world, "")]);
-    world
-        .run(&format!("col backup --encrypt-to {key}"))
-        .succeeds();
-    world.run("col clear Note --force").succeeds();
-    let remedy = column(&problems(&world), "remedy");
-    assert!(remedy.contains("may differ: only the key"), "{remedy}");
 }
 
 #[test]

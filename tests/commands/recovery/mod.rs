@@ -1,6 +1,7 @@
 //! The morning after: runs at the destination, the choice of archives, recovery from damage, and the runbook.
 
 mod accidents;
+mod advice;
 mod choice;
 mod clocks;
 mod copies;
@@ -9,6 +10,8 @@ mod damage;
 mod deleted;
 mod due_tenants;
 mod everything;
+mod expected;
+mod incomplete;
 mod last_copies;
 mod marks;
 mod merges;

@@ -260,8 +260,11 @@ async fn add_aliases_and_tenants(run: &CommandContext, path: &Path, plan: &mut P
         match run_on_blocking_thread(move || inventory::read_aliases_and_tenants(&path)).await {
             Ok(found) => found,
             Err(error) => {
-                run.screen
-                    .warn(&format!("aliases and tenants are not listed: {error}"));
+                let hint = error.hint().map(|it| format!("; {it}"));
+                run.screen.warn(&format!(
+                    "aliases and tenants are not listed: {error}{}",
+                    hint.unwrap_or_default()
+                ));
                 return;
             }
         };

@@ -286,7 +286,7 @@ impl StatusContext<'_> {
             }
 
             let message = format!(
-                "half of the server's objects or more were lost with {}",
+                "the last backup lacks {}, and the server has lost half of its objects or more",
                 join_first_few_names(&names)
             );
             let restore = match self.commands_to_restore_missing(&gone) {

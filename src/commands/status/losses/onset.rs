@@ -198,7 +198,7 @@ impl StatusContext<'_> {
         let collections = Vec::from_iter(collections);
         collections.first()?;
         let merged = restores.iter().flatten().map(|it| it.collection.as_str());
-        let flags = self.flags_for_onset_merge(&Vec::from_iter(merged));
+        let flags = self.flags_for_onset_merge(&Vec::from_iter(merged), Some(Flag::ForceSchema));
         let commands = restores
             .iter()
             .flat_map(|it| TenantRestore::printed_commands(it, &flags));
@@ -231,11 +231,12 @@ impl StatusContext<'_> {
             "it is unknown whether tenants of {} had already shrunk in the {time} before the loss, because the archives hide their counts",
             join_first_few_names(collections)
         );
+        let force = self.force_schema_flag(hidden.values().copied());
         let restore = PrintedCommand::new(Verb::Restore)
             .operands(collections)
             .with(self.request.remedy_flags.from.clone())
             .with([Flag::Open("at", "TIME"), Flag::Open("tenant", "NAME")])
-            .with(self.flags_for_onset_merge(collections));
+            .with(self.flags_for_onset_merge(collections, force));
         let remedy = format!(
             "if a tenant still lacks objects after the merge, add them from another backup with `{restore}` \
              and the key of the archives, before you accept the loss"
@@ -249,9 +250,10 @@ impl StatusContext<'_> {
     }
 
     /// The flags of a merge into these `collections` whose result does not depend on the order of such merges.
-    fn flags_for_onset_merge(&self, collections: &[&str]) -> Vec<Flag> {
-        let newer = Flag::on_conflict("newer");
-        let mut flags = vec![Flag::Merge, newer, Flag::ForceSchema, Flag::Verify];
+    fn flags_for_onset_merge(&self, collections: &[&str], force: Option<Flag>) -> Vec<Flag> {
+        let mut flags = vec![Flag::Merge, Flag::on_conflict("newer")];
+        flags.extend(force);
+        flags.push(Flag::Verify);
         flags.extend(
             self.recovery
                 .revectorize_flag_if_needed(collections.iter().copied()),
