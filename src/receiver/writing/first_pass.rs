@@ -281,6 +281,9 @@ impl Look {
         client
             .run_concurrently_if_high_latency(identity, look)
             .await?;
+        if check.has_skipped_keys() {
+            self.foreign.record_refused_look()?;
+        }
         self.foreign.among_found(pages, check.found_keys()).await
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A *foreign object* has an id of the source, and an application has written it to a collection that the job has
 //! created, before the job came to that id. A restore or a plain copy keeps it, as `--on-conflict skip` does. The job
-//! stays no merge, but once its state records such an object, its references and `--verify` follow a merge's rules.
+//! stays no merge, and its own objects get their references in any case. But once its state records such an object, its
+//! `--verify` follows a merge's rules.
 //!
 //! Usually the journal proves that the job has not written an object yet. Where it does not, an object is foreign only
 //! if its contents prove that. In doubt, the job writes.
@@ -12,7 +13,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::job::{Job, Member};
-use crate::journal::JobFolder;
+use crate::journal::{JobFolder, Note};
 use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
 use crate::pipe::{Page, Selection};
@@ -29,6 +30,9 @@ use crate::recorded::notes::{
 };
 use crate::recorded::{ExactKind, RecordedJob};
 use crate::weaviate::MAX_CLOCK_SKEW_MS;
+
+/// The note for a target to which the job has written objects without a look, because the server has refused it.
+const HAS_REFUSED_LOOK: Note<bool> = Note::named("refused look");
 
 /// How a foreign object counts in the result. The job does not write it in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +75,18 @@ impl Target<'_> {
     /// True if the target may have objects that differ from the source because the job has kept them.
     pub fn may_keep_objects(&self) -> Result<bool> {
         Ok(self.rules.may_keep_existing() || self.has_foreign_objects()?)
+    }
+
+    /// The sentence for the result of a job that has written objects without a look; `None` for any other job.
+    pub fn refused_look_note(&self) -> Result<Option<String>> {
+        let note = HAS_REFUSED_LOOK.of_member(self.member);
+        Ok(note.is_in(&*self.folder.cached_state()?).then(|| {
+            format!(
+                "the job could not look for objects of applications, because the server refuses a \
+                 filter by id; any that had an id of {} were overwritten",
+                self.rules.words.origin
+            )
+        }))
     }
 
     fn earlier_writes(&self) -> Result<EarlierWrites> {
@@ -177,6 +193,15 @@ impl ForeignObjects {
             }
         }
         Ok(foreign)
+    }
+
+    /// Records that objects are about to be written without a look. The record is durable on return.
+    pub fn record_refused_look(&self) -> Result<()> {
+        let note = HAS_REFUSED_LOOK.of_member(self.member);
+        if !note.is_in(&*self.folder.cached_state()?) {
+            self.folder.update_state(|state| note.set(state, &true))?;
+        }
+        Ok(())
     }
 
     /// Returns the foreign objects of an interrupted batch: those that its first attempt has recorded. The job may have

@@ -330,26 +330,33 @@ impl Client {
 
 /// Counting with GraphQL.
 impl Client {
-    /// The count for each request; `None` if GraphQL is not available to this client.
-    async fn count_over_graphql(&self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
-        if self.count_methods.has_no_graphql.load(Ordering::Relaxed) {
+    /// Sends a GraphQL request. Returns `None` if GraphQL is not available to this client, which then sends no more.
+    pub(in crate::weaviate) async fn graphql_unless_refused(
+        &self,
+        query: &Value,
+    ) -> Result<Option<Reply>> {
+        let is_refused = &self.count_methods.has_no_graphql;
+        if is_refused.load(Ordering::Relaxed) {
             return Ok(None);
         }
+        match self.graphql(query).await {
+            Err(error) if is_forbidden(&error) => {}
+            Ok(reply) if is_graphql_disabled(&reply) => {}
+            reply => return reply.map(Some),
+        }
+        is_refused.store(true, Ordering::Relaxed);
+        Ok(None)
+    }
+
+    /// The count for each request; `None` if GraphQL is not available to this client.
+    async fn count_over_graphql(&self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
         let fields: Vec<String> = each
             .iter()
             .enumerate()
             .map(|(at, request)| graphql_count_field(at, request))
             .collect();
         let query = json!({"query": format!("{{Aggregate{{{}}}}}", fields.join(" "))});
-        let reply = match self.graphql(&query).await {
-            Err(error) if is_forbidden(&error) => None,
-            Ok(reply) if is_graphql_disabled(&reply) => None,
-            reply => Some(reply?),
-        };
-        let Some(reply) = reply else {
-            self.count_methods
-                .has_no_graphql
-                .store(true, Ordering::Relaxed);
+        let Some(reply) = self.graphql_unless_refused(&query).await? else {
             return Ok(None);
         };
         let value: Value = self.parse("count objects", &reply)?;
