@@ -17,6 +17,9 @@ const OBJECTS: u128 = 12;
 /// An object of the third batch.
 const LATE: u128 = 8;
 const ONE_KEPT: &str = "0 equal (not written again), 0 overwritten, 1 kept; 11 objects added";
+/// The ids of the objects, in no order within each batch.
+const SHUFFLED: [u128; 12] = [3, 1, 2, 6, 4, 5, 9, 7, 8, 12, 10, 11];
+const COULD_NOT_LOOK: &str = "the job could not look for objects of applications";
 
 /// `Doc` with [`OBJECTS`] objects in each of its tenants, and a backup. With references, each refers to the first `User`.
 struct Scene {
@@ -33,6 +36,17 @@ impl Scene {
 
     fn with_references() -> Self {
         Scene::new(World::new(Settings::default()), "", true)
+    }
+
+    /// A scene with a file of the [`SHUFFLED`] ids, on a server with or without GraphQL.
+    fn with_shuffled_file(graphql: bool) -> Self {
+        let settings = Settings {
+            graphql,
+            ..Settings::default()
+        };
+        let scene = Scene::new(World::new(settings), "", false);
+        scene.write_file(SHUFFLED.map(|id| (id, "source")));
+        scene
     }
 
     fn new(world: World, tenant: &'static str, has_references: bool) -> Self {
@@ -221,15 +235,23 @@ fn an_equal_object_and_one_without_references_count_as_in_a_merge() {
 }
 
 #[test]
-#[ignore = "thorough"]
-fn after_a_kept_object_a_changed_one_gets_no_references() {
-    let scene = Scene::with_references();
-    let (ended, written) = scene.run_beside(&format!("{RESTORE} --transport rest"), || {
-        scene.write_as_application(LATE);
-        scene.write_as_application(1)
-    });
-    ended.exits(Exit::Incomplete);
-    assert_eq!(scene.stored(1).properties, written.properties);
+fn after_a_kept_object_an_edited_one_still_gets_its_references() {
+    for command in [RESTORE, COPY] {
+        let scene = Scene::with_references();
+        let (ended, written) = scene.run_beside(&format!("{command} --transport rest"), || {
+            scene.write("Copy", 1, &json!({"title": "edited"}));
+            scene.write("Copy", 2, &scene.values("source", 2));
+            scene.write_as_application(LATE)
+        });
+        ended.succeeds().assert_has_words(ONE_KEPT);
+        assert_eq!(scene.stored(LATE).properties, written.properties);
+
+        let properties = |id| serde_json::from_str::<Value>(&scene.stored(id).properties).unwrap();
+        assert_eq!(properties(1)["title"], "edited");
+        assert_eq!(properties(1)["by"], properties(3)["by"]);
+        assert_eq!(properties(2)["by"][0], properties(LATE)["by"][0]);
+        assert_eq!(properties(2)["by"][1], properties(3)["by"][0]);
+    }
 }
 
 #[test]
@@ -408,7 +430,7 @@ fn an_id_that_an_edited_archive_repeats_is_no_conflict() {
 fn a_shuffled_file_needs_few_requests_and_keeps_a_write() {
     const ROWS: u128 = 2_000;
     const BATCHES: usize = 20;
-    for (transport, graphql) in [("auto", true), ("rest", true), ("rest", false)] {
+    for (transport, graphql) in [("auto", true), ("rest", true), ("auto", false)] {
         let settings = Settings {
             graphql,
             ..Settings::default()
@@ -426,10 +448,73 @@ fn a_shuffled_file_needs_few_requests_and_keeps_a_write() {
         assert_eq!(scene.stored(last).properties, written.properties);
 
         let requests = scene.requests_until_last_write(earlier).len();
-        // The client makes sure that the server is ready, and asks again, before it believes that an object is missing.
-        let single_reads = if graphql { 0 } else { 3 * ids.len() };
-        assert!(requests < 40 + 4 * BATCHES + single_reads, "{requests}");
+        assert!(requests < 40 + 3 * BATCHES, "{requests}");
     }
+}
+
+#[test]
+fn ids_in_no_order_cost_one_filter_for_each_batch_and_no_listing() {
+    let scene = Scene::with_shuffled_file(true);
+    let earlier = scene.world.sandbox.requests().len();
+    let command = format!("{IMPORT} --transport rest");
+    let (ended, written) = scene.run_beside(&command, || scene.write_as_application(LATE));
+    ended.succeeds().assert_has_words(ONE_KEPT);
+    scene.assert_only_kept(&written);
+
+    let requests = scene.requests_until_last_write(earlier);
+    let is_listing = |it: &RequestInfo| it.path.contains("&limit=1&") && is_after_batch(it);
+    assert!(!requests.iter().any(is_listing), "{requests:#?}");
+    let is_write = |it: &&RequestInfo| it.matches(WRITE.0, WRITE.1);
+    let later = requests.iter().skip_while(|it| !is_write(it));
+    let filters = later.filter(|it| it.matches("POST", "/v1/graphql"));
+    assert_eq!(filters.count(), 3, "{requests:#?}");
+}
+
+#[test]
+fn a_job_whose_filter_is_refused_reads_no_single_objects_and_says_so() {
+    let scene = Scene::with_shuffled_file(false);
+    let world = &scene.world;
+    // These ids lie between those of the first batch, so that no listing answers for them.
+    scene.write_file([12, 1, 6, 11, 2, 7].map(|id| (id, "source")));
+    let ended = world.run(&format!("{IMPORT} --transport rest"));
+    ended.succeeds().assert_has_words(COULD_NOT_LOOK);
+    assert_eq!(world.store().count("Copy"), 6);
+    let read = format!("/v1/objects/Copy/{}", Uuid::from_u128(11));
+    assert_eq!(world.sandbox.count("GET", &read), 0);
+}
+
+#[test]
+fn without_graphql_a_job_still_looks_over_grpc_or_for_sorted_ids() {
+    for command in [IMPORT.to_owned(), format!("{RESTORE} --transport rest")] {
+        let scene = Scene::with_shuffled_file(false);
+        let (ended, written) = scene.run_beside(&command, || scene.write_as_application(LATE));
+        let ended = ended.succeeds();
+        assert!(!ended.words().contains(COULD_NOT_LOOK), "{ended:#?}");
+        scene.assert_only_kept(&written);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_filter_that_fails_once_loses_no_write() {
+    let scene = Scene::with_shuffled_file(true);
+    let faults = scene.world.sandbox.faults();
+    let fault = Fault::Status {
+        status: 200,
+        retry_after: None,
+        body: json!({"errors": [{"message": "not now"}]}).to_string(),
+    };
+    let command = format!("{IMPORT} --transport rest");
+    let (ended, (rule, written)) = scene.run_beside(&command, || {
+        // The listing ends at this object, so that only a single read finds the next one.
+        scene.write_as_application(LATE - 1);
+        let rule = Rule::new("POST", "/v1/graphql", When::Nth(1..=1), fault);
+        (faults.add(rule), scene.write_as_application(LATE))
+    });
+    let ended = ended.succeeds();
+    assert_eq!(faults.struck(rule), 1);
+    assert!(!ended.words().contains(COULD_NOT_LOOK), "{ended:#?}");
+    assert_eq!(scene.stored(LATE).properties, written.properties);
 }
 
 #[test]

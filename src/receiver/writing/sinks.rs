@@ -157,20 +157,14 @@ impl SinkFactory<'_> {
     /// Builds the sink with which the second pass adds references to the objects that the first pass has written.
     pub(super) fn reference_sink_for_written_objects(&self) -> Result<ReferenceSink> {
         let rules = self.target.rules;
-        let merge_appends = self.is_target_in_use()?
-            && rules.retried_since.is_none()
-            && !self.may_send_references_twice();
+        let merge_appends =
+            rules.merge && rules.retried_since.is_none() && !self.may_send_references_twice();
         if !merge_appends {
             return self.second_pass_reference_sink();
         }
         let sink = self.reference_sink_of_attempt()?;
         let existing = self.existing_objects_reader(false)?;
         Ok(existing.make_sink_append_absent_lists(sink, self.can_recognise_changes()))
-    }
-
-    /// True if references follow the rules of a merge, because applications may change the target's objects.
-    fn is_target_in_use(&self) -> Result<bool> {
-        Ok(self.target.rules.merge || self.target.has_foreign_objects()?)
     }
 
     /// True if an object may get its references from two requests that know nothing of each other. A process that was
@@ -208,13 +202,12 @@ impl SinkFactory<'_> {
     pub(in crate::receiver) fn second_pass_reference_sink(&self) -> Result<ReferenceSink> {
         let rules = self.target.rules;
         let sink = self.reference_sink_of_attempt()?;
-        let is_in_use = self.is_target_in_use()?;
         Ok(if rules.retried_since.is_some() {
             sink.keeping_others()
-        } else if is_in_use && self.can_recognise_changes() {
+        } else if rules.merge && self.can_recognise_changes() {
             self.existing_objects_reader(false)?
                 .make_sink_skip_changed_objects(sink)
-        } else if is_in_use || self.may_send_references_twice() {
+        } else if rules.merge || self.may_send_references_twice() {
             sink
         } else {
             sink.appending_to_new_objects()
