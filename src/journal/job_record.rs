@@ -125,6 +125,11 @@ impl<T> JobRecord<FilePerCollection, T> {
     ) -> Result<Option<T>> {
         self.read_file_unlocked(jobs, job, &self.file.file_name(collection))
     }
+
+    /// The path of this record's file for one collection of any job, for a message.
+    pub fn path_in_job(&self, jobs: &StateDir, job: &JobId, collection: &str) -> PathBuf {
+        jobs.folder(job).join(self.file.file_name(collection))
+    }
 }
 
 impl<F, T> JobRecord<F, T> {

@@ -324,6 +324,71 @@ fn the_hint_offers_the_referred_collection_if_the_job_lacks_it() {
     ended.assert_has_words("first restore Writer");
 }
 
+/// The words of the `col copy` command that the hint for dead references prints.
+fn printed_copy(ended: &Ended) -> String {
+    let words = ended.words();
+    let (_, command) = words.split_once("and run `elysiactl ").unwrap();
+    command.split_once('`').unwrap().0.to_owned()
+}
+
+#[test]
+fn a_repeated_recovery_is_incomplete_until_its_hint_is_followed_without_a_source() {
+    let scene = Scene::new().with_dead_references();
+    let all = scene.restore("").replace("--latest", "--all");
+    scene.run(&all).exits(Exit::Incomplete);
+    let ended = scene.run(&all).exits(Exit::Incomplete);
+    ended.assert_has_words("has already restored `Book`");
+    ended.assert_has_words(&format!("3 objects {OUTDATED}"));
+
+    let remove_dead_reference = |book| {
+        let properties = json!({"title": "book", "by": beacons("Writer", &[103])});
+        write(&scene.target, "Book", "", book, properties);
+    };
+    remove_dead_reference(1);
+    remove_dead_reference(2);
+    scene.run(&all).exits(Exit::Incomplete);
+    remove_dead_reference(3);
+
+    scene.pass_time();
+    let appends = scene.count(APPEND);
+    scene.run(&printed_copy(&ended)).succeeds();
+    assert_eq!(scene.count(APPEND), appends);
+    scene.target.assert_equal("Book", "Book_corrected");
+    let ended = scene.run(&all).succeeds();
+    ended.assert_has_words("only a copy to a new collection corrects the filters");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn a_reference_that_dies_after_a_recovery_leaves_its_repetition_complete() {
+    let scene = Scene::new();
+    let all = scene.restore("").replace("--latest", "--all");
+    scene.run(&all).succeeds();
+    write(&scene.target, "Writer", "", NEW_WRITER, json!({}));
+    scene.target.store().put("Writer", "", id(102), None);
+    let ended = scene.run(&all).succeeds();
+    assert!(!ended.words().contains(OUTDATED), "{ended:#?}");
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_hint_adds_the_targets_that_a_filter_has_left_out() {
+    let scene = Scene::new();
+    let restore = scene.restore("Book Writer");
+    let ended = scene.run(&format!("{restore} --where title=\"book\""));
+    let ended = ended.exits(Exit::Incomplete);
+    let flags = "--merge --on-conflict skip";
+    ended.assert_has_words(&format!(
+        "first restore Writer with {flags} and without --where and --ids, then run that copy"
+    ));
+
+    let writers = restore.replace("Book Writer", "Writer");
+    scene.run(&format!("{writers} {flags} --force")).succeeds();
+    scene.pass_time();
+    scene.run(&printed_copy(&ended)).succeeds();
+    scene.target.assert_equal("Book", "Book_corrected");
+}
+
 #[test]
 #[ignore = "thorough"]
 fn the_count_of_objects_with_dead_references_survives_a_resume() {

@@ -6,6 +6,7 @@
 //! the first pass writes, and `missing_targets` for lists that the server does not replace.
 
 pub(super) mod dangling_references;
+mod dead_references;
 pub(super) mod direct_batch;
 pub(super) mod early_references;
 pub(super) mod first_pass;

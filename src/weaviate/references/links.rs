@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::error::Result;
 use crate::model::{Beacon, Definition, Key, ObjectId, Renames, Times};
-use crate::pipe::{Vector, Visit};
+use crate::pipe::{Vector, Visit, Walk};
 
 /// The references of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +55,21 @@ impl<'a> ReferenceCollector<'a> {
             renames,
             links_by_object: Vec::new(),
         }
+    }
+}
+
+impl Definition {
+    /// The beacons of all references in these `objects` of the collection.
+    pub(crate) fn beacons_in(&self, objects: &dyn Walk) -> Result<Vec<String>> {
+        let properties = ReferenceProperties::of(self)?;
+        let renames = Renames::default();
+        let mut collector = ReferenceCollector::new(&properties, &renames);
+        objects.walk(&mut collector)?;
+        let lists = collector
+            .links_by_object
+            .into_iter()
+            .flat_map(|it| it.lists);
+        Ok(lists.flat_map(|it| it.targets).collect())
     }
 }
 

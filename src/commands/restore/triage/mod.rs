@@ -41,8 +41,8 @@ pub(crate) enum Triage {
     /// The restore fills the existing collection, which an application has created again and which is empty.
     Fill,
     /// The archive is skipped, because this earlier job has restored the archive, and its collection is still there.
-    /// The verdict is that of `--verify`, and is incomplete if that could not compare everything, or if the archive
-    /// differed from its source.
+    /// The verdict is that of `--verify`, and is incomplete if that could not compare everything, if the archive
+    /// differed from its source, or if dead references make filters wrong.
     Done(Box<EarlierRestore>, Option<Verdict>),
     Held(Error),
     /// The collection is held back because it is not empty. In the result of the triage, the error of an earlier `Held`
@@ -195,7 +195,8 @@ impl RestoreOperation<'_> {
 
         let holds = self.reason_target_is_nonempty(planned, found).await?;
         if (holds.is_some() || planned.expected_object_count() == 0)
-            && let Some((earlier, verdict)) = self.find_finished_restore(planned, finished).await?
+            && let Some((earlier, mut verdict)) =
+                self.find_finished_restore(planned, finished).await?
         {
             if verdict == Some(Verdict::Incomplete) {
                 session.warn(&format!(
@@ -204,6 +205,12 @@ impl RestoreOperation<'_> {
                      adds the archived objects that `{name}` lacks",
                     verified_merge_command(&[planned], group)?
                 ));
+            }
+            // A later merge corrects no index, so the job that has outdated them may be an older one.
+            let jobs = Vec::from_iter(finished.iter().map(|it| &it.job));
+            let check = planned.target.warn_if_references_still_dead(session, &jobs);
+            if Box::pin(check).await? {
+                verdict = Some(Verdict::Incomplete);
             }
             return Ok(Triage::Done(Box::new(earlier), verdict));
         }
