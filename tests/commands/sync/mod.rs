@@ -6,6 +6,7 @@ mod crashes;
 mod failover;
 mod histories;
 mod living;
+mod power_cuts;
 mod references;
 mod settings;
 mod sites;

@@ -75,7 +75,7 @@ fn verify_finds_a_single_change_without_a_new_time() {
 #[ignore = "thorough"]
 fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
     type Write = fn(&World);
-    let writes: [(Write, &str); 6] = [
+    let writes: [(Write, &str); 5] = [
         (|it| it.store().fill("Article", 1, 4, 9), "was added"),
         (
             |it| delete(it.store(), &it.store().dump("Article")[29]),
@@ -83,10 +83,6 @@ fn any_write_to_the_standby_ends_the_syncs_before_their_first_write() {
         ),
         (
             |it| update(it.store(), &it.store().dump("Article")[29], &json!({}), 1),
-            "was changed",
-        ),
-        (
-            |it| update(it.store(), &it.store().dump("Article")[0], &json!({}), -1),
             "was changed",
         ),
         (

@@ -6,11 +6,14 @@
 
 mod activation;
 mod apply;
+mod dropped_vectors;
 mod expired_objects;
 mod foreign_changes;
 pub(super) mod index_repair;
 pub(super) mod lag;
 mod losses;
+mod lost_writes;
+mod outages;
 pub(super) mod record;
 mod scan;
 mod searchable;
@@ -42,7 +45,8 @@ use record::{Appender, StandbyDescription, StandbyRecord};
 use standby::Standby;
 
 /// The most times that a sync starts again because tenants of a source were deleted or deactivated while they were
-/// read, because all witnesses of a source were rewritten, or because a standby has got another time to live.
+/// read, because all witnesses of a source were rewritten, because a standby has got another time to live, or after an
+/// outage of the standby's server.
 const MAX_RESTARTS: u32 = 3;
 
 /// Scans a standby for a dry run, and adds to the plan what a sync would change. Fails where the real sync would refuse
@@ -195,13 +199,15 @@ pub(super) async fn sync_standbys(group: &mut [Participant<'_>]) -> Result<()> {
             .map(|it| it.source_guard.witness_renewal_count())
             .sum::<u32>()
     };
+    let mut is_relisting = false;
     for restarts in 0..=MAX_RESTARTS {
         let before = renewals();
-        match Box::pin(scan_and_update_standbys(&members, &mut results)).await {
+        let outcome = scan_and_update_standbys(&members, &mut results, is_relisting);
+        match Box::pin(outcome).await {
             Ok(SyncOutcome::Settled) if renewals() == before => break,
-            // Scan again. That tells an import from a source that was restored, and finds the deleted tenants
-            // and the expired objects.
-            Ok(_) => {}
+            // Scan again. That tells an import from a source that was restored, and finds the deleted tenants,
+            // the expired objects and the lost writes.
+            Ok(outcome) => is_relisting |= outcome == SyncOutcome::MetOutage,
             Err(error) if error.kind() == Kind::SourceRefused && restarts < MAX_RESTARTS => {}
             Err(error) => return Err(add_standby_state_to_error(error)),
         }
@@ -225,7 +231,7 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
         return Ok(());
     }
     let mut results = vec![Synced::default(); standbys.len()];
-    let synced = Box::pin(scan_and_update_standbys(&standbys, &mut results)).await;
+    let synced = Box::pin(scan_and_update_standbys(&standbys, &mut results, false)).await;
     synced.map_err(add_standby_state_to_error)?;
     for (member, done) in standbys.iter().zip(results) {
         let name = &member.target.name;
@@ -240,22 +246,27 @@ pub(super) async fn sync_referenced_standbys(group: &[CollectionCopy<'_>]) -> Re
 }
 
 /// Whether the standbys need another scan after one scan and its writes.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SyncOutcome {
     Settled,
     /// A standby still has a tenant that its source has deleted meanwhile, or may lack objects that its earlier time to
     /// live has deleted since the scan.
     Outdated,
+    /// The server of a standby may have restarted, and lost some of the writes.
+    MetOutage,
 }
 
-/// Scans all standbys, and applies the changes of their sources if all pass their checks.
+/// Scans all standbys, and applies the changes of their sources if all pass their checks. `is_relisting` is true if
+/// an earlier call has met an outage.
 async fn scan_and_update_standbys(
     members: &[&CollectionCopy<'_>],
     results: &mut [Synced],
+    is_relisting: bool,
 ) -> Result<SyncOutcome> {
     let mut scanned = Vec::new();
     for member in members {
         let mut standby = Standby::open_for_running_job(member).await?;
+        standby.lost.is_relisting = is_relisting;
         if apply::has_centroids_of_centroids(member, members)? {
             // The passes of the first sync compute them in the order of the ids, and so did every sync of earlier
             // releases. So every object is compared once.
@@ -278,9 +289,7 @@ async fn scan_and_update_standbys(
     apply::sync_objects(&mut followers).await?;
     let mut outcome = SyncOutcome::Settled;
     for follower in followers {
-        if follower.finish_and_save_record().await? == SyncOutcome::Outdated {
-            outcome = SyncOutcome::Outdated;
-        }
+        outcome = outcome.max(follower.finish_and_save_record().await?);
     }
     Ok(outcome)
 }

@@ -20,7 +20,7 @@ use crate::listing::versions::{Version, Versions};
 use crate::live::source::Inactive;
 use crate::model::{CollectionName, Definition, Key, Tenant};
 use crate::session::Session;
-use crate::weaviate::Client;
+use crate::weaviate::{Client, Uptime};
 
 const VERSION: u32 = 1;
 const SOURCE: &str = "source-versions";
@@ -28,6 +28,7 @@ const STANDBY: &str = "standby-versions";
 const INTENTS: &str = "intents";
 const LIFETIMES: &str = "lifetimes";
 const REPLACED: &str = "replaced";
+const FORMER: &str = "former-versions";
 const COMPACTED: &str = "compacted";
 /// The number of versions that an [`Appender`] buffers before it adds them to its file.
 const AT_ONCE: usize = 2_000;
@@ -73,6 +74,19 @@ pub(super) struct StandbyDescription {
     /// True if the standby's own time to live may have deleted objects that no scan has missed yet.
     #[serde(default)]
     pub may_lack_expired: bool,
+    /// Set from the first change of a sync until that sync has ended without an outage of the standby's server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unconfirmed: Option<UnconfirmedWrites>,
+}
+
+/// What is known about the standby's server since a sync began to write to it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct UnconfirmedWrites {
+    /// The server's uptime before the writes; `None` if it is unknown.
+    pub uptime: Option<Uptime>,
+    /// True if the sync has found that the server may have restarted since.
+    pub has_met_outage: bool,
 }
 
 impl StandbyDescription {
@@ -99,6 +113,7 @@ impl StandbyDescription {
             lacking_settings: None,
             accepted_expiry: None,
             may_lack_expired: false,
+            unconfirmed: None,
         })
     }
 
@@ -329,6 +344,9 @@ pub(super) struct StandbyRecord {
     /// The hash of the contents that a sync has last overwritten in each object. It is kept only if no shard names
     /// identify the source, to recognise a source that was restored.
     pub replaced: Versions,
+    /// The versions that the objects had in the standby before the last sync wrote or deleted them. A new object is
+    /// [`Version::Uncertain`].
+    pub former: Versions,
     /// True while `--adopt` builds this record and has not saved it yet. It then accepts whatever versions the
     /// collection has.
     pub is_adopted: bool,
@@ -455,6 +473,7 @@ impl StandbyRecord {
             intents: Versions::open(&folder.file_path(INTENTS))?,
             lifetimes: Versions::open(&folder.file_path(LIFETIMES))?,
             replaced: Versions::open(&folder.file_path(REPLACED))?,
+            former: Versions::open(&folder.file_path(FORMER))?,
             is_adopted: false,
             folder,
             _claim: claim,
@@ -485,7 +504,7 @@ impl StandbyRecord {
     }
 
     fn make_durable(&self) -> Result<()> {
-        let all = [&self.source, &self.standby, &self.intents];
+        let all = [&self.source, &self.standby, &self.intents, &self.former];
         all.into_iter().try_for_each(Versions::make_durable)
     }
 
@@ -537,8 +556,21 @@ impl StandbyRecord {
             .iter()
             .map(|(key, _)| (key.clone(), Version::Uncertain));
         self.source.add(unknown)?;
+        self.record_former_versions(&intents.iter().map(|(key, _)| key.clone()).collect())?;
         self.intents.add(intents)?;
         self.make_durable()
+    }
+
+    /// Records the versions that these objects have in the standby now, unless this sync has changed them already.
+    fn record_former_versions(&self, keys: &BTreeSet<Key>) -> Result<()> {
+        let keys = Vec::from_iter(keys - &self.former.keys_with_version(keys)?);
+        let mut versions = self.standby.reader_for_keys(&keys);
+        let mut former = Vec::new();
+        for key in keys.iter().cloned() {
+            let version = versions.version_of_key(&key)?;
+            former.push((key, version.unwrap_or(Version::Uncertain)));
+        }
+        self.former.add(former)
     }
 
     /// Records the versions that these objects now have in the standby, and forgets their intents.

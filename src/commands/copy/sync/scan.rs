@@ -96,6 +96,7 @@ impl Standby<'_> {
             self.session.reporter.event(&Event::Stage { doing: &doing });
         }
         self.check_identity_and_schema()?;
+        Box::pin(self.doubt_writes_before_outage()).await?;
         self.compact_record().await?;
         let scan = Box::pin(self.scan_all_tenant_windows()).await?;
         // A source with tenants has no shard names that identify it, so it counts as re-created if all its shared
@@ -182,10 +183,11 @@ impl Standby<'_> {
         loop {
             check.record_counts_before_read().await?;
             let own = CheckedStandbyKeys::new(self, window, &standby, &listed);
-            let (mut counts, to_read) = self
+            let (mut counts, mut to_read) = self
                 .compare_window_listings(window, &source, own, scan)
                 .await?;
             if let ControlFlow::Break(assurance) = check.decide_whether_to_reread().await? {
+                counts.changed += self.add_reverted_objects(scan, &mut to_read.sample)?;
                 Box::pin(self.count_losses_from_contents(
                     &source,
                     &to_read,
@@ -202,6 +204,18 @@ impl Standby<'_> {
                 return Ok(());
             }
         }
+    }
+
+    /// Adds the objects that the standby was found to have in an earlier version to the changed ones, and takes them out
+    /// of the `sample` of unchanged ones. Returns how many of them were not among the changed ones yet.
+    fn add_reverted_objects(&self, scan: &mut Scan, sample: &mut Vec<Key>) -> Result<u64> {
+        let mut reverted = self.lost.take_reverted_keys();
+        reverted.retain(|key| self.syncs_tenant(&key.tenant));
+        sample.retain(|key| !reverted.contains(key));
+        let new = Vec::from_iter(&reverted - &scan.changed.keys_with_version(&reverted)?);
+        scan.tenants.extend(new.iter().map(|it| it.tenant.clone()));
+        scan.changed.set_version_of_keys(&new, Version::Uncertain)?;
+        Ok(new.len() as u64)
     }
 
     /// Builds one comparison that lists the `followed` tenants, and one for those that are `listed` in the standby. Both
@@ -263,7 +277,8 @@ impl Standby<'_> {
         .map(Appender::for_file);
         let [changed, contested, rewritten, deleted, new_starts] = &mut files;
 
-        let trusts_versions = !self.request.verify && !self.are_recorded_versions_unreliable()?;
+        let verifies = self.request.verify && !self.lost.is_relisting;
+        let trusts_versions = !verifies && !self.are_recorded_versions_unreliable()?;
         let expiry = self.source_expiry_rule()?;
 
         while let Some((key, pair)) = keys.next().await? {

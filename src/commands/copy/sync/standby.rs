@@ -9,6 +9,7 @@ use crate::commands::copy::CopyOptions;
 use crate::commands::copy::changes::{Comparison, End, vectors_target_may_compute};
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::commands::copy::collection_plan::{CollectionPlan, derive_wanted_schema};
+use crate::commands::copy::sync::lost_writes::{LostWrites, UnexpectedVersion};
 use crate::commands::copy::sync::record::{START_OVER, StandbyDescription, StandbyRecord};
 use crate::commands::copy::sync::settings::{
     Schemas, SettingChanges, without_unsupported_settings,
@@ -59,6 +60,7 @@ pub(super) struct Standby<'a> {
     /// True if the source has deleted a tenant while this sync was reading it. The standby still has that tenant as the
     /// last sync left it.
     pub has_stale_tenant: bool,
+    pub lost: LostWrites,
     /// The names of the shards of source and standby.
     shards: [Vec<String>; 2],
 }
@@ -150,6 +152,7 @@ impl<'a> Standby<'a> {
             opposite: StandbyRecord::open_for_reverse_sync(session, request, [source, target])?,
             has_silent_changes: false,
             has_stale_tenant: false,
+            lost: LostWrites::default(),
             selection: TimeToLiveRule::narrow_selection_to_unexpired(
                 selection,
                 &now.source,
@@ -267,6 +270,7 @@ impl<'a> Standby<'a> {
             );
         }
 
+        self.refuse_dropped_vectors()?;
         let source = &self.request.collection;
         let name = &self.request.name;
         if let Some(what) = self.describe_incompatible_schema_change()? {
@@ -464,7 +468,7 @@ impl<'a> Standby<'a> {
     }
 
     /// Reads objects from the standby like [`Standby::read_content_hashes`], and fails if one is neither as a sync has
-    /// left it nor equal to its source.
+    /// left it, nor as it was before a lost write, nor equal to its source.
     pub async fn read_hashes_refusing_foreign_changes(
         &self,
         comparison: &Comparison,
@@ -502,6 +506,8 @@ impl<'a> Standby<'a> {
 
         let mut late = Vec::new();
         let mut rewritten = Vec::new();
+        let mut lost = Vec::new();
+        let mut former = self.record.former.reader_for_keys(keys);
         for (key, expected) in keys
             .iter()
             .zip(self.record.recorded_versions_and_intents(keys)?)
@@ -524,7 +530,15 @@ impl<'a> Standby<'a> {
             if is_own && content.is_some() && writes == InterruptedWrites::MayContinue {
                 continue;
             }
-            if !is_own
+            let object = UnexpectedVersion {
+                found: content.map(|it| it.times.updated),
+                recorded: expected.version,
+                former: former.version_of_key(key)?,
+            };
+            let retries = self.session.policy.progress.retries();
+            if !is_own && self.lost.recognise(key, object, retries) {
+                lost.push(key.clone());
+            } else if !is_own
                 && self.syncs_tenant(&key.tenant)
                 && version.is_some()
                 && expected.version.is_some()
@@ -558,6 +572,12 @@ impl<'a> Standby<'a> {
             }
         }
 
+        if self.folder.is_some() && !lost.is_empty() {
+            // This comes first, or a kill could leave a record by which the objects are up to date.
+            let copied = &self.record.source;
+            copied.set_version_of_keys(&lost, Version::Uncertain)?;
+            copied.make_durable()?;
+        }
         if self.folder.is_some() && !late.is_empty() {
             self.record.record_versions_and_clear_intents(late)?;
         }

@@ -40,6 +40,9 @@ pub(super) use centroids::has_centroids_of_centroids;
 use settings::SettingSender;
 pub(super) use windows::sync_objects;
 
+const MAY_HAVE_LOST_WRITES: &str =
+    "the standby's server may have lost the last writes in a restart; repeat the sync";
+
 /// Applies the differences that a scan has found to one standby, so that it equals its source.
 pub(super) struct StandbyUpdater<'a> {
     member: &'a CollectionCopy<'a>,
@@ -86,6 +89,7 @@ impl<'a> StandbyUpdater<'a> {
             .reporter
             .event(&Event::Stage { doing: &doing });
 
+        Box::pin(standby.watch_for_outage(!scan.tenants.is_empty())).await?;
         let created = standby.tenants_to_create();
         let deleted = standby.tenants_where(|it| it.treatment == Treatment::Delete);
         let about = &mut standby.record.about;
@@ -171,7 +175,13 @@ impl<'a> StandbyUpdater<'a> {
             .source_assurance_recorder()
             .record(self.scan.assurance)?;
 
-        let mut left_out = self.sync_aliases().await?;
+        let has_met_outage = Box::pin(self.standby.check_for_outage()).await?;
+        let mut left_out = if has_met_outage {
+            // The result of a further scan replaces this one.
+            vec![MAY_HAVE_LOST_WRITES.to_owned()]
+        } else {
+            self.sync_aliases().await?
+        };
         left_out.extend(self.describe_lacking_settings());
         left_out.extend(empty_blob_hashes_warning(&self.standby.now.target)?);
         let is_wanted = |it: TenantPair| {
@@ -217,13 +227,13 @@ impl<'a> StandbyUpdater<'a> {
             .collect();
         done.left_out = left_out;
         done.tenants_skipped = skipped.len() as u64;
-        Ok(
-            if self.standby.has_stale_tenant || self.has_new_time_to_live {
-                SyncOutcome::Outdated
-            } else {
-                SyncOutcome::Settled
-            },
-        )
+        Ok(if has_met_outage {
+            SyncOutcome::MetOutage
+        } else if self.standby.has_stale_tenant || self.has_new_time_to_live {
+            SyncOutcome::Outdated
+        } else {
+            SyncOutcome::Settled
+        })
     }
 
     /// Activates each tenant of the standby that is active in the source, and deactivates the others.
