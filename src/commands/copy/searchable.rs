@@ -49,6 +49,7 @@ impl CollectionCopy<'_> {
             facts,
             accepted: job.tally_of(self.number).accepted,
             keys: OnceCell::new(),
+            read_keys: OnceCell::new(),
         };
         let tenants = self.tenants_with_objects(facts)?;
         self.target
@@ -63,6 +64,8 @@ struct CopiedObjects<'a> {
     accepted: u64,
     catches_up: bool,
     keys: OnceCell<Versions>,
+    /// The keys in the order in which the job has read them from the source.
+    read_keys: OnceCell<Versions>,
 }
 
 impl CopiedObjects<'_> {
@@ -155,6 +158,11 @@ impl CopiedObjects<'_> {
 impl IndexStageJob for CopiedObjects<'_> {
     fn written_keys(&self) -> OperationFuture<'_, &Versions> {
         Box::pin(self.keys.get_or_try_init(|| self.collect_written_keys()))
+    }
+
+    fn keys_in_order_of_writes(&self) -> OperationFuture<'_, &Versions> {
+        let open = || std::future::ready(self.member.open_source_versions_file());
+        Box::pin(self.read_keys.get_or_try_init(open))
     }
 
     fn is_only_writer_of_target(&self) -> bool {

@@ -84,8 +84,13 @@ impl CollectionCopy<'_> {
             .applicable_training_state(QuantizerTrainingStates::of(states));
         let outcome =
             trainer.train_compression_where_due(&source, Some(&tenants), FillProgress::Earlier);
-        for note in Box::pin(outcome).await?.notes {
+        let outcome = Box::pin(outcome).await?;
+        for note in outcome.notes {
             self.session.emit_note(&note);
+        }
+        // A standby is trained only if its server shows that it has no indexing queue.
+        if let Some(refusal) = outcome.refusal {
+            self.target.record_refused_training(refusal.message)?;
         }
         Ok(())
     }

@@ -210,6 +210,15 @@ impl Versions {
         ))
     }
 
+    /// Returns a reader for each group of versions that were recorded together, the last group first. A key may be in
+    /// several groups. Reads the whole file.
+    pub fn groups_from_last_to_first(&self) -> impl Iterator<Item = VersionReader<'_>> + Send {
+        let first = SortedRun::find(&self.file, 0);
+        let runs = std::iter::successors(first, |run| SortedRun::find(&self.file, run.end));
+        let runs = Vec::from_iter(runs).into_iter().rev();
+        runs.map(|run| VersionReader::new(&self.path, vec![run], None, None))
+    }
+
     /// Returns those of the `keys` that have a recorded version. The keys may be given in any order.
     pub fn keys_with_version<'k>(
         &self,

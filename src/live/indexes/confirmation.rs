@@ -51,7 +51,10 @@ impl IndexCheck<'_> {
             let keys = keys_of_misses(&misses);
             let again = match since {
                 Some(since) => self.search_again_beside_writers(&keys, since).await?,
-                None => self.search_again_after_indexing(&keys).await?,
+                None => {
+                    self.wait_for_doubtful_objects(&keys).await?;
+                    self.search_again_after_indexing(&keys).await?
+                }
             };
             let is_sure = |it: &Miss| it.updated < old && misses.binary_search(it).is_ok();
             let (sure, open): (Vec<Miss>, Vec<Miss>) = again.into_iter().partition(is_sure);

@@ -32,7 +32,7 @@ const OBJECTS_PER_PROGRESS_STEP: usize = 200;
 const MAX_SCANNED_PER_WANTED_OBJECT: usize = 8;
 
 /// Divides sorted keys into pages that each belong to one tenant and fit into one search.
-fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
+pub(super) fn split_into_search_pages(keys: &[Key]) -> Vec<&[Key]> {
     let tenants = keys.chunk_by(|one, two| one.tenant == two.tenant);
     tenants
         .flat_map(|of_tenant| of_tenant.chunks(IDS_PER_SEARCH))
@@ -181,6 +181,21 @@ impl IndexCheck<'_> {
 
         found.absent = stored.absent;
         Ok(found)
+    }
+
+    /// Searches once for these objects of one tenant, and returns each with every vector or geo index that misses it.
+    pub(super) async fn find_unindexed_objects(&self, keys: &[Key]) -> Result<Vec<(Key, Index)>> {
+        let expires = self.live.definition.has_ttl()?;
+        let mut misses = BTreeSet::new();
+        let mut stored = self.new_stored_object_reader(keys.iter().cloned().collect());
+        while let Some(objects) = stored.next().await? {
+            for node in self.live.client.replica_search_clients(&self.live.name) {
+                let found = Box::pin(self.find_misses_on_node(node, &objects, expires)).await?;
+                misses.extend(found.into_iter().map(|it| (it.key, it.index)));
+            }
+        }
+        misses.retain(|(_, index)| *index != Index::Ids);
+        Ok(Vec::from_iter(misses))
     }
 
     /// The vector with which the check has last searched this index of the tenant; `None` unless the tenant is among

@@ -9,8 +9,10 @@ mod duplicates;
 mod examine;
 mod flush;
 mod graph;
+mod hidden_queue;
 mod interrupted;
 mod islands;
+mod last_objects;
 mod queue;
 mod queue_wait;
 mod rewritten;
@@ -40,6 +42,8 @@ use crate::session::progress_counter::ProgressCounter;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::{Client, CollectionIndexSettings, Embedding, FlushIds, Index, Reindexer};
 pub(crate) use confirmation::OtherWriters;
+use hidden_queue::HiddenQueue;
+pub(crate) use hidden_queue::SearchWaitEnd;
 pub(crate) use interrupted::{
     DOUBTS, has_nudges_to_undo, read_recorded_doubts, reindexer_with_recorded_doubts, undo_nudges,
     warn_of_unindexed_objects,
@@ -242,6 +246,7 @@ pub(crate) struct IndexCheck<'a> {
     /// The cached answer to whether the server has no indexing queue. Several checks of one collection may share the
     /// cache, so that only the first asks the server.
     pub no_queue: NoQueueAnswerCache,
+    pub hidden_queue: HiddenQueue,
     /// Set while nearly all tenants that the check works on are known to be small, so that it takes more at a time.
     pub small_tenants: Option<SmallTenants>,
     /// The turns to read whole objects, for [`SmallTenants::Remote`].
@@ -284,6 +289,7 @@ impl<'a> IndexCheck<'a> {
             without_vector: Mutex::default(),
             probes: Mutex::default(),
             no_queue: NoQueueAnswerCache::default(),
+            hidden_queue: HiddenQueue::default(),
             small_tenants: None,
             object_reads: Semaphore::new(CONCURRENT_REQUESTS),
             given_up: Mutex::default(),
@@ -477,7 +483,9 @@ impl<'a> IndexCheck<'a> {
         keys: &[Key],
     ) -> Result<usize> {
         let mut done = Vec::new();
+        let retries = self.live.policy.progress.retries();
         let outcome = self.reindex_in_batches(reindexer, keys, &mut done).await;
+        self.hidden_queue.remember_reindexed(&done, retries);
         self.flush_ids.remember(&done, self.indexes.shards);
         self.repaired
             .lock()

@@ -1,10 +1,12 @@
 //! Waits for the indexing work that a server still does after it has acknowledged a batch.
 //!
 //! With `ASYNC_INDEXING`, vectors wait in a queue before searches can find them. And the logs of the indexes must be
-//! flushed before their content survives a crash of the server. `queue_wait` decides when a wait ends.
+//! flushed before their content survives a crash of the server. `queue_wait` decides when a wait ends, and
+//! `hidden_queue` does that for an API key that sees no queue.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::error::{Reaction, Result};
@@ -70,24 +72,29 @@ impl IndexCheck<'_> {
     }
 
     /// True if the server says that it is still indexing the collection. This is the fallback for an API key that may
-    /// not see the lengths of the queues. If the key may not ask this either, the answer is false and a note says so.
+    /// not see the lengths of the queues. If the key may not ask this either, the queue is hidden and the answer is false.
     pub(super) async fn is_server_still_indexing(
         &self,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<bool> {
-        match self
-            .live
-            .server_handle()
-            .is_indexing(&self.live.name, tenants)
-            .await
-        {
-            Err(error) if error.reaction() == Reaction::Forbidden => {
-                let note = "not checked whether the server still builds the index: the key lacks \
-                    the permission read_nodes";
-                self.record_unchecked_part(note.to_owned());
-                Ok(false)
-            }
-            answer => answer,
+        let server = self.live.server_handle();
+        let answer = match server.is_indexing(&self.live.name, tenants).await {
+            Err(error) if error.reaction() == Reaction::Forbidden => None,
+            answer => Some(answer?),
+        };
+        let queue = &self.hidden_queue;
+        let is_indexing = answer == Some(true);
+        queue.is_hidden.store(answer.is_none(), Ordering::Relaxed);
+        queue.was_noticed.fetch_or(is_indexing, Ordering::Relaxed);
+        Ok(is_indexing)
+    }
+
+    /// Tells the user if the queue is hidden. Call this where no searches wait for it instead.
+    pub(super) fn note_if_queue_is_hidden(&self) {
+        if self.hidden_queue.is_hidden.load(Ordering::Relaxed) {
+            let note = "not checked whether the server still builds the index: the key lacks \
+                the permission read_nodes";
+            self.record_unchecked_part(note.to_owned());
         }
     }
 
@@ -95,7 +102,9 @@ impl IndexCheck<'_> {
     /// do but their number is unknown.
     pub async fn queued_vector_count(&self, tenants: &BTreeSet<Tenant>) -> Result<Option<u64>> {
         let Some(shards) = self.fetch_shard_index_status(tenants).await? else {
-            return Ok(self.is_server_still_indexing(tenants).await?.then_some(0));
+            let is_indexing = self.is_server_still_indexing(tenants).await?;
+            self.note_if_queue_is_hidden();
+            return Ok(is_indexing.then_some(0));
         };
         let left = shards.iter().map(|it| it.vector_queue_length).sum();
         Ok((left > 0).then_some(left))

@@ -4,7 +4,7 @@
 //! write (Weaviate 1.39). So the queue of a healthy server can stand still for a long time while applications write. A
 //! wait fails if it stands still for longer than `--retry-for`.
 //!
-//! Only this module decides that an indexing queue has passed or stalled.
+//! Only this module decides that an indexing queue has stalled, and that one which the API key sees has passed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -73,9 +73,11 @@ impl IndexingQueueBacklog {
 
 impl IndexCheck<'_> {
     /// Waits until the server has indexed the vectors of these tenants that are queued now. Returns true if the server
-    /// was seen to have an indexing queue. Fails if a queue stalls.
+    /// was seen to have an indexing queue. Fails if a queue stalls. Of a hidden queue, it awaits only the objects that
+    /// this check has had indexed again.
     pub async fn wait_for_indexing_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        QueueWait::new(self, tenants).until_indexed().await
+        let has_queue = QueueWait::new(self, tenants).until_indexed().await?;
+        Ok(self.wait_for_reindexed_objects(tenants).await? || has_queue)
     }
 }
 
@@ -134,7 +136,17 @@ impl<'a> QueueWait<'a> {
             }
             self.pause().await?;
         }
+        self.check.note_if_queue_is_hidden();
         Ok(true)
+    }
+
+    /// Records that searches have shown the queue to move.
+    pub(super) fn note_progress(&mut self) {
+        self.moved = Instant::now();
+    }
+
+    pub(super) fn time_without_progress(&self) -> Duration {
+        self.moved.elapsed()
     }
 
     /// Asks the server about its queues. Returns true if the vectors are indexed.
@@ -175,7 +187,7 @@ impl<'a> QueueWait<'a> {
 
     /// Tells the user about the wait, and sleeps until the next poll. Fails with [`Kind::Exhausted`] if the queue has
     /// stalled.
-    async fn pause(&mut self) -> Result<()> {
+    pub(super) async fn pause(&mut self) -> Result<()> {
         let check = self.check;
         let name = &check.live.name;
         let vectors = self

@@ -80,6 +80,16 @@ pub(crate) struct TrainingOutcome {
     pub waiting: BTreeMap<Tenant, u64>,
     /// Sentences for the user on how the vector compression of the target may differ from that of the source.
     pub notes: BTreeSet<String>,
+    /// Set if the API key may not train a tenant whose source is known to be trained.
+    pub refusal: Option<RefusedTraining>,
+}
+
+/// A training that the target needs in order to equal its source, and that the API key may not request.
+pub(crate) struct RefusedTraining {
+    /// The sentence for the user, with the remedy.
+    pub message: String,
+    /// The note that applies instead if the server turns out to have an indexing queue, and so trains by itself.
+    pub note_if_queued: Option<String>,
 }
 
 /// The tenants that one update of the schema is to train.
@@ -88,6 +98,10 @@ struct DueTenants {
     tenants: BTreeSet<Tenant>,
     /// The number of objects that their quantizers learn from together.
     objects: u64,
+    /// True if one of them is known to be trained in the source.
+    has_trained_source: bool,
+    /// True if one of them has fewer objects than the `trainingLimit`.
+    has_small_tenant: bool,
 }
 
 /// Has the server train the vector compression (PQ or SQ) of one target collection, which must belong to the job.
@@ -151,14 +165,9 @@ impl CompressionTrainer {
                 }
                 outcome.waiting.insert(tenant, objects);
             } else if has_queue {
-                outcome.notes.extend((objects < limit).then(|| {
-                    format!(
-                        "the server has ASYNC_INDEXING, so it trains the {} compression only at \
-                         {} objects (`trainingLimit`)",
-                        self.quantizers.names(),
-                        grouped(limit)
-                    )
-                }));
+                outcome
+                    .notes
+                    .extend((objects < limit).then(|| self.late_training_message()));
             } else if objects < self.quantizers.min_objects_for_training() {
                 outcome
                     .notes
@@ -166,6 +175,8 @@ impl CompressionTrainer {
             } else {
                 due.tenants.insert(tenant);
                 due.objects += objects.min(limit);
+                due.has_trained_source |= state == Some(true);
+                due.has_small_tenant |= objects < limit;
             }
         }
 
@@ -175,10 +186,19 @@ impl CompressionTrainer {
             outcome.is_changed = true;
             match Box::pin(self.train_only_due_tenants(&due, spared, filled)).await {
                 Err(error) if error.reaction() == Reaction::Forbidden => {
-                    let why = "because the key may not update the schema or its tenants";
-                    outcome
-                        .notes
-                        .insert(self.untrained_compression_message(why));
+                    let why = "because the key lacks the permission update_collections, or with \
+                        tenants update_tenants";
+                    let message = self.untrained_compression_message(why);
+                    if due.has_trained_source {
+                        outcome.refusal = Some(RefusedTraining {
+                            message,
+                            note_if_queued: due
+                                .has_small_tenant
+                                .then(|| self.late_training_message()),
+                        });
+                    } else {
+                        outcome.notes.insert(message);
+                    }
                 }
                 note => outcome.notes.extend(note?),
             }
@@ -430,6 +450,16 @@ impl CompressionTrainer {
             .counts_of(&self.live.name, &tenants);
         let counts = counts.await?;
         Ok(tenants.into_iter().zip(counts).collect())
+    }
+
+    /// A note for the user that a server with an indexing queue does not train a small tenant yet.
+    fn late_training_message(&self) -> String {
+        format!(
+            "the server has ASYNC_INDEXING, so it trains the {} compression only at {} objects \
+             (`trainingLimit`)",
+            self.quantizers.names(),
+            grouped(self.quantizers.objects_for_full_training())
+        )
     }
 
     /// A note for the user that the vector compression is not trained, with the reason `why` and advice on how to train

@@ -47,6 +47,9 @@ pub(super) struct SearchCheckResult {
     /// The number of vectors that the server had not indexed yet when the job stopped waiting because of
     /// `--no-wait-for-index`. `Some(0)` if their number is unknown, and `None` if no queue was left.
     pub queued: Option<u64>,
+    /// The sentence about a vector compression that is trained in the source, and that the API key may not train.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub untrained: Option<String>,
     /// What the search check could not cover, and the searches that were refused or have failed.
     pub gaps: CheckGaps,
 }
@@ -127,6 +130,15 @@ impl Target<'_> {
         Ok(())
     }
 
+    /// Records that the API key may not train a vector compression that the source has trained. That makes the target
+    /// incomplete, with this `sentence`.
+    pub fn record_refused_training(&self, sentence: String) -> Result<()> {
+        self.save_search_check_result(&SearchCheckResult {
+            untrained: Some(sentence),
+            ..self.read_search_check_result()?
+        })
+    }
+
     /// False if, by the recorded search check, applications would miss objects of the target in their searches, or
     /// vectors still wait to be indexed.
     pub fn has_passed_search_check(&self) -> Result<bool> {
@@ -146,17 +158,18 @@ impl Target<'_> {
     }
 
     /// Returns the target's verdict as far as the search check and restarts of the server decide it: different if stored
-    /// objects cannot be found or writes were undone, and incomplete if searches fail or may miss objects. Adds a
-    /// sentence for each finding to `notes`.
+    /// objects cannot be found or writes were undone, and incomplete if searches fail or may miss objects, or a
+    /// training was refused. Adds a sentence for each finding to `notes`.
     pub fn search_verdict_with_notes(&self, notes: &mut Vec<String>) -> Result<Verdict> {
         let found = self.read_search_check_result()?;
         let mut verdict = Verdict::Complete;
         let check = PrintedCommand::of(Verb::Check, &self.name).on_server(self.client.address());
         let check = format!("`{check}`");
 
-        if !found.gaps.failures.is_empty() {
+        if !found.gaps.failures.is_empty() || found.untrained.is_some() {
             verdict = Verdict::Incomplete;
         }
+        notes.extend(found.untrained);
         if let UnfindableObjects {
             count: count @ 1..,
             first,

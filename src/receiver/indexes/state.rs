@@ -225,12 +225,16 @@ impl Target<'_> {
     }
 
     /// True if the job must search for its written objects, because some may be missing from the indexes or `--verify`
-    /// asks for it. Besides interruptions and rate limits, the causes are a merge, which may meet gaps that others have
-    /// left, and further replicas, which may restart unnoticed.
+    /// asks for it.
     pub(super) fn needs_search_check(&self) -> Result<bool> {
+        Ok(self.may_have_index_gaps()? || stage::WANTED.is_in(&*self.folder.cached_state()?))
+    }
+
+    /// True if written objects may be missing from the indexes. Besides interruptions and rate limits, the causes are a
+    /// merge, which may meet gaps that others have left, and further replicas, which may restart unnoticed.
+    pub(super) fn may_have_index_gaps(&self) -> Result<bool> {
         Ok(self.has_lost_server_contact()?
             || self.is_rate_limited()
-            || stage::WANTED.is_in(&*self.folder.cached_state()?)
             || self.rules.merge
             || self.client.replica_search_clients(&self.name).len() > 1)
     }

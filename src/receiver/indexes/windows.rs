@@ -197,6 +197,7 @@ impl MakeSearchableStage<'_> {
         let gaps = self.check.describe_unchecked_parts();
         if is_searched
             && self.result == before
+            && self.result.untrained.is_none()
             && gaps.failures.is_empty()
             && gaps.refusals.is_empty()
         {

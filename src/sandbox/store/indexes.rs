@@ -140,8 +140,8 @@ impl Store {
         }
     }
 
-    /// Works off a part of the queues of a collection.
-    pub(in crate::sandbox) fn drain_queues(&self, collection: &str) {
+    /// Works off a part of the queues of a collection, as a request for the state of its shards does.
+    pub fn drain_queues(&self, collection: &str) {
         let mut data = self.shared().write();
         let (Some(count), Some(class)) = (data.indexed_per_poll, data.class_mut(collection)) else {
             return;

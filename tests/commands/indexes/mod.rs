@@ -3,6 +3,7 @@
 mod findings;
 mod flushes;
 mod geo;
+mod hidden_queue;
 mod islands;
 mod last_flush;
 mod position;

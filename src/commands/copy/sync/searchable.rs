@@ -25,6 +25,10 @@ impl IndexStageJob for SyncedObjects<'_> {
         Box::pin(async { Ok(self.keys) })
     }
 
+    fn keys_in_order_of_writes(&self) -> OperationFuture<'_, &Versions> {
+        Box::pin(async { Ok(&self.standby.record.former) })
+    }
+
     fn is_only_writer_of_target(&self) -> bool {
         false
     }

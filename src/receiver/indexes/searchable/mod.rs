@@ -4,9 +4,11 @@
 //! indexes, and has the missed ones indexed or written again. The indexes are flushed first, so that a later crash of
 //! the server takes nothing away from what the check has seen. The stage can run several times in a job; after its
 //! first run in an attempt, it checks only what was written since. The searches themselves are in `live::indexes`, the
-//! repairs in `repair`, the order of the tenants in `windows`, and the verdict in `findability`.
+//! repairs in `repair`, the last step in `training`, the order of the tenants in `windows`, and the verdict in
+//! `findability`.
 
 mod repair;
+mod training;
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -16,7 +18,8 @@ use crate::compare::diff::Comparison;
 use crate::error::Result;
 use crate::listing::versions::Versions;
 use crate::live::indexes::{
-    FillProgress, GraphDoubt, IndexCheck, RepairRounds, UNREACHED_BY_SEARCH, UNSTABLE_INDEX_MESSAGE,
+    GraphDoubt, IndexCheck, RepairRounds, SearchWaitEnd, UNREACHED_BY_SEARCH,
+    UNSTABLE_INDEX_MESSAGE,
 };
 use crate::live::lookup;
 use crate::live::tenants::paused;
@@ -36,6 +39,12 @@ pub(crate) trait IndexStageJob: Sync {
     /// The keys of all objects that the job has written to the target. The stage asks for them only if it checks or
     /// reindexes the objects.
     fn written_keys(&self) -> OperationFuture<'_, &Versions>;
+
+    /// The written keys, with each batch as one group, in the order of the batches. After an interruption, some may be
+    /// missing.
+    fn keys_in_order_of_writes(&self) -> OperationFuture<'_, &Versions> {
+        self.written_keys()
+    }
 
     /// True while only the job uses the target. False once applications may use the collection, even if no alias leads
     /// to it.
@@ -116,7 +125,11 @@ impl Target<'_> {
                 .build_make_searchable_stage(writer, keys.as_deref())
                 .await?;
             if keys.is_none() {
-                stage.result = SearchCheckResult::default();
+                let untrained = std::mem::take(&mut stage.result).untrained;
+                if !self.is_created_but_unreleased()? {
+                    // This run does not request the training again.
+                    stage.result.untrained = untrained;
+                }
                 let end_pause = || {
                     Box::pin(paused::activate_paused_tenants(
                         &self.folder,
@@ -177,6 +190,8 @@ impl Target<'_> {
         check.are_batches_flushed = self.are_all_batches_flushed()?;
         check.flush_ids = self.indexing.reindexer.flush_ids.clone();
         check.no_queue = self.indexing.no_queue.clone();
+        check.hidden_queue.is_ignored =
+            SKIPS_INDEX_WAIT.of(&*self.folder.cached_state()?)? == Some(true);
         check.rewritten = Some(self.rewritten_objects().clone());
         if recent.is_some() {
             // The writes of applications may be blocked by now, so the check ignores the rate limit.
@@ -247,7 +262,7 @@ impl<'a> MakeSearchableStage<'a> {
             Box::pin(self.check.learn_ids_for_flushes(tenants, &mut keys)).await?;
         }
 
-        if SKIPS_INDEX_WAIT.of(&*target.folder.cached_state()?)? == Some(true) {
+        if self.check.hidden_queue.is_ignored {
             self.check.flush_indexes(tenants).await?;
             if let Some(queued) = self.check.queued_vector_count(tenants).await? {
                 *self.result.queued.get_or_insert(0) += queued;
@@ -256,6 +271,7 @@ impl<'a> MakeSearchableStage<'a> {
         }
 
         Box::pin(self.await_replicas_or_reindex(tenants, is_flushed && doubted.is_empty())).await?;
+        let has_seen_gaps = Box::pin(self.await_hidden_queue(tenants)).await?;
         if reindexer.replica_outage_count() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;
         }
@@ -297,7 +313,7 @@ impl<'a> MakeSearchableStage<'a> {
             let split = self.check.split_tenant_count();
             let mut is_changed = Box::pin(self.reindex_unreachable_objects(tenants)).await?;
             let mut repaired = BTreeSet::new();
-            if self.writer.has_thinned_graphs() || target.needs_search_check()? {
+            if has_seen_gaps || self.writer.has_thinned_graphs() || target.needs_search_check()? {
                 is_changed |= Box::pin(self.search_and_repair_once(tenants, round == 0)).await?;
                 repaired = self.check.take_repaired_tenants();
                 is_changed |= Box::pin(self.repair_traps(&(&reloaded - &repaired))).await?;
@@ -343,44 +359,6 @@ impl<'a> MakeSearchableStage<'a> {
         Ok(())
     }
 
-    /// Has the server train the target's quantizers (vector compression) in these tenants, if the job has created the
-    /// collection and supplies the source's training state, and the stage runs for the first time in this attempt.
-    /// Returns true if that has updated the schema.
-    async fn train_quantizers(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
-        let target = self.target;
-        let trainer = target.quantizer_trainer(&self.check.live.definition)?;
-        if self.recent.is_some() {
-            return Ok(false);
-        }
-        let Some(trainer) = trainer else {
-            return Ok(false);
-        };
-        let source = match self.source_training.get() {
-            Some(source) => source,
-            None => {
-                let source = self.writer.source_training_state()?;
-                self.source_training.get_or_init(|| source)
-            }
-        };
-        if !target.is_created_but_unreleased()? {
-            return Ok(false);
-        }
-        let Some(source) = source.as_ref() else {
-            return Ok(false);
-        };
-        let outcome = trainer
-            .train_compression_where_due(source, Some(tenants), FillProgress::Wholly)
-            .await?;
-        outcome
-            .notes
-            .into_iter()
-            .for_each(|it| self.check.record_unchecked_part(it));
-        if outcome.is_changed {
-            self.check.mark_stage_as_unannounced();
-        }
-        Ok(outcome.is_changed)
-    }
-
     /// Waits until the indexing queues of all replicas are empty. A node that is down reports no queue, so the wait is
     /// repeated until it passes without an outage. If an outage may have left gaps in a replica that cannot be
     /// searched, all written objects are indexed again. If the indexes `were_flushed` after the last write, a server
@@ -418,6 +396,29 @@ impl<'a> MakeSearchableStage<'a> {
             self.reindex_all_written_objects(tenants).await?;
             mended = outages;
         }
+    }
+
+    /// Waits until searches find the last written objects of these tenants, if the API key sees no indexing queue.
+    /// Returns true if searches still miss some that an index may have lost.
+    async fn await_hidden_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
+        let check = &self.check;
+        if !check.hidden_queue.needs_searches() {
+            return Ok(false);
+        }
+        let written = match self.recent {
+            Some(recent) => recent,
+            None => self.writer.keys_in_order_of_writes().await?,
+        };
+        let may_have_gaps = self.target.may_have_index_gaps()?
+            || self.writer.has_thinned_graphs()
+            || !self.writer.is_only_writer_of_target();
+        let end = check
+            .wait_for_last_objects(written, tenants, may_have_gaps)
+            .await?;
+        if end != SearchWaitEnd::FoundAtOnce {
+            check.flush_indexes(tenants).await?;
+        }
+        Ok(may_have_gaps && end == SearchWaitEnd::Standstill)
     }
 
     /// The keys that this run of the stage checks: those written since its last run, or all that the job has written.

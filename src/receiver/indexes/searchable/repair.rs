@@ -277,6 +277,7 @@ impl MakeSearchableStage<'_> {
         }
         self.writer.write_again_from_source(keys).await?;
         self.check.delay_next_search();
+        self.check.wait_for_doubtful_objects(keys).await?;
         self.check.search_again_after_indexing(keys).await
     }
 }
