@@ -2,9 +2,11 @@
 """Tries each row of docs/permissions.md on a server with roles, which it starts from a given binary.
 
 With exactly the permissions of its row, a command must succeed. Without one of them, it must not succeed without a
-warning, and if it fails, it must have changed nothing.
+warning, and if it fails, it must have changed nothing. With the ready roles as printed, a backup and a restore must
+succeed and skip no step.
 """
 
+import json
 import os
 import re
 import secrets
@@ -93,10 +95,16 @@ class Node:
 
     def grant(self, actions):
         """Gives `tested` these actions, and only on the collections that the commands use."""
-        call(self.port, "DELETE", "authz/roles/tried", key=self.root)
         permissions = [{"action": action, action.split("_")[1]: {"collection": name}} for action in actions for name in NAMES]
-        self.must("POST", "authz/roles", {"name": "tried", "permissions": permissions})
-        self.must("POST", "authz/users/tested/assign", {"roles": ["tried"], "userType": "db"})
+        self.assign({"name": "tried", "permissions": permissions})
+
+    def assign(self, role):
+        """Makes this the only role of `tested`."""
+        for old in self.must("GET", "authz/users/tested/roles/db"):
+            self.must("POST", "authz/users/tested/revoke", {"roles": [old["name"]], "userType": "db"})
+        call(self.port, "DELETE", f"authz/roles/{role['name']}", key=self.root)
+        self.must("POST", "authz/roles", role)
+        self.must("POST", "authz/users/tested/assign", {"roles": [role["name"]], "userType": "db"})
 
     def run(self, words, key):
         with tempfile.TemporaryDirectory(dir=self.folder) as home:
@@ -145,6 +153,40 @@ def faults(node, command, has_tenants, actions):
             yield f"{missing} is not needed"
 
 
+def trained_shards(node):
+    shards = node.must("GET", "nodes/Source?output=verbose")["nodes"][0]["shards"]
+    return [shard["compressed"] for shard in shards]
+
+
+def faults_of_ready_roles(node, has_tenants):
+    """Backs up a server with a trained compression, and restores it, each with its printed role."""
+    backup, restore = (json.loads(block) for block in re.findall("```json(.+?)```", PAGE.read_text(), re.DOTALL))
+    node.reset(has_tenants)
+    schema = node.must("GET", "schema/Source")
+    schema["vectorIndexConfig"]["rq"]["enabled"] = False
+    schema["vectorIndexConfig"]["sq"]["enabled"] = True
+    node.must("PUT", "schema/Source", schema)
+    wait_until("the source is not trained", lambda: trained_shards(node) == [True])
+    if has_tenants:
+        node.must("PUT", "schema/Source2/tenants", [{"name": "amber", "activityStatus": "COLD"}])
+
+    archives = node.folder / f"nightly-{has_tenants}"
+    node.assign(restore)
+    node.assign(backup)
+    results = [node.run(f"col backup --all --activate-tenants --with-access --verify --output {archives}", node.tested)]
+    node.must("DELETE", "aliases/Current")
+    for name in NAMES[:2]:
+        node.must("DELETE", f"schema/{name}")
+    node.assign(restore)
+    for words in ("--all", "--all --replace --force", "--latest Source --name Target --switch-alias Current --force"):
+        results.append(node.run(f"col restore --from {archives} {words} --verify", node.tested))
+    for ended in results:
+        if ended.returncode != 0 or re.search("permission|not checked|not trained|not flushed", ended.stdout + ended.stderr):
+            yield f"`{' '.join(ended.args[1:4])}` exits with {ended.returncode}: {ended.stderr}"
+    if results[1].returncode == 0 and trained_shards(node) != [True]:
+        yield "the restored collection is not trained"
+
+
 def main():
     parser = common_parser(__doc__, ports=6, server="a binary of Weaviate 1.32 or later")
     options, has_failed = parser.parse_args(), False
@@ -152,6 +194,10 @@ def main():
         node = Node(options, folder)
         try:
             wait_until("the server does not start", lambda: node.must("GET", "schema"))
+            for has_tenants in (False, True):
+                found = list(faults_of_ready_roles(node, has_tenants))
+                print(f"ready roles{', with tenants' * has_tenants}: {'; '.join(found) or 'as documented'}", flush=True)
+                has_failed |= bool(found)
             for command, has_tenants, actions in rows():
                 found = list(faults(node, command, has_tenants, actions))
                 print(f"{command}{', with tenants' * has_tenants}: {'; '.join(found) or 'as documented'}", flush=True)
