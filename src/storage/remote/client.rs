@@ -9,15 +9,19 @@ use object_store::{Error as Cause, ObjectStore};
 
 use super::address::{Bucket, BucketAddress, S3Features};
 use super::meaning::{self, StoreOperation};
+use super::renewal::RenewalWait;
 use super::reply::{RefusalReason, StoreErrorReply};
 use super::service::ObjectStoreProvider;
 use super::{foreign_replies, lost_route};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::sync::Mutex;
 
 /// For each [`ObjectStoreProvider`], whether a request of this process has succeeded. It is global, because all clients
 /// of a service have the same source of credentials, and later jobs of a command get new clients.
 static HAS_REQUEST_SUCCEEDED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
+
+/// The wait for new credentials in the AWS profile, which all clients share too.
+static PROFILE_RENEWAL: RenewalWait = RenewalWait::new();
 
 pub(super) struct BucketClient {
     pub address: BucketAddress,
@@ -81,6 +85,9 @@ impl BucketClient {
             let cause = match outcome.await? {
                 Ok(value) => {
                     has_served.store(true, Ordering::Relaxed);
+                    if let Some(credentials) = used.credentials {
+                        PROFILE_RENEWAL.note_accepted(credentials);
+                    }
                     return Ok(value);
                 }
                 Err(cause) => cause,
@@ -95,9 +102,19 @@ impl BucketClient {
                 has_new_token = true;
                 continue;
             }
-            return Err(meaning::convert_store_error(
-                cause, doing, action, service, has_served,
-            ));
+
+            let awaits_renewal = has_served && may_be_renewed_soon(&used, &cause);
+            let error = meaning::convert_store_error(cause, doing, action, service, has_served);
+            if !awaits_renewal {
+                return Err(error);
+            }
+            let message = format!(
+                "{}; waiting for new ones in the AWS profile",
+                error.message()
+            );
+            return Err(Error::transient(message)
+                .with_hint_of(&error)
+                .with_cause(error));
         }
     }
 
@@ -166,6 +183,15 @@ impl BucketClient {
         }
         true
     }
+}
+
+/// True if the store has refused credentials that came from the AWS profile, and the time for their renewal is not up.
+fn may_be_renewed_soon(used: &ConfiguredClient, cause: &Cause) -> bool {
+    let Some(credentials) = used.credentials else {
+        return false;
+    };
+    StoreErrorReply::from_client_error(cause).is_some_and(|it| it.refuses_credentials())
+        && PROFILE_RENEWAL.note_refusal_and_check_pending(credentials, Instant::now())
 }
 
 fn without_refused_features(

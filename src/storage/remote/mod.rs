@@ -15,6 +15,7 @@ mod lost_route;
 pub(super) mod meaning;
 mod profile;
 mod removal;
+mod renewal;
 mod reply;
 mod requests;
 pub(super) mod service;

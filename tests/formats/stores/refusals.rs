@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::http::Method;
 use elysiactl::sandbox::{Activity, sample_definition};
-use support::program::Exit;
+use support::program::{Ended, Exit};
 
 use crate::stores::desk::Desk;
 use crate::stores::object_store::{DENIED, StoreFault};
@@ -357,11 +357,11 @@ fn a_deletion_that_takes_longer_than_the_retries_survives_a_failure() {
     );
 }
 
-#[test]
-fn credentials_that_were_renewed_in_their_file_are_read_again() {
-    let desk = Desk::with(3);
+/// Runs a backup with the credentials of an AWS profile. The store answers the first `refusals` uploads of a part with
+/// `fault`, and the profile gets a new token during the last of them.
+fn back_up_with_profile(desk: &Desk, flags: &str, fault: StoreFault, refusals: u32) -> Ended {
     let file = desk.world.at("credentials");
-    let mut command = desk.command(BACKUP);
+    let mut command = desk.command(&format!("{BACKUP} {flags}"));
     command
         .env_remove("AWS_ACCESS_KEY_ID")
         .env_remove("AWS_SECRET_ACCESS_KEY")
@@ -373,20 +373,46 @@ fn credentials_that_were_renewed_in_their_file_are_read_again() {
         std::fs::write(&file, text).unwrap();
     };
     write("old");
-    let is_first = AtomicBool::new(true);
+    let seen = AtomicU32::new(0);
     desk.store.fail(move |_, path| {
-        (is_part(path) && is_first.swap(false, Ordering::SeqCst)).then(|| {
+        if !is_part(path) {
+            return None;
+        }
+        let number = seen.fetch_add(1, Ordering::SeqCst) + 1;
+        if number == refusals {
             write("new");
-            EXPIRED
-        })
+        }
+        (number <= refusals).then_some(fault)
     });
-    support::program::start(command).wait().succeeds();
-    assert!(
-        desk.store
-            .uploads()
-            .iter()
-            .any(|it| it["x-amz-security-token"] == "new")
-    );
+    support::program::start(command).wait()
+}
+
+#[test]
+fn credentials_that_are_renewed_in_their_file_are_read_again_also_a_little_later() {
+    for refusals in [1, 3] {
+        let desk = Desk::with(3);
+        back_up_with_profile(&desk, "--retry-for 0", EXPIRED, refusals).succeeds();
+        let uploads = desk.store.uploads();
+        assert!(uploads.iter().any(|it| it["x-amz-security-token"] == "new"));
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn credentials_that_are_not_renewed_in_time_keep_their_exit_code_and_hint() {
+    let unknown = refusal!(403, "InvalidAccessKeyId", "The key does not exist.");
+    for (fault, code, hint) in [
+        (EXPIRED, Exit::Exhausted, "renew the credentials"),
+        (unknown, Exit::Unauthorised, "check the credentials"),
+    ] {
+        let ended = back_up_with_profile(&Desk::with(3), "--retry-for 1s", fault, u32::MAX);
+        ended.exits(code).assert_has_words(hint);
+    }
+}
+
+#[test]
+fn a_denied_request_does_not_wait_for_new_credentials() {
+    back_up_with_profile(&Desk::with(3), "--retry-for 0", DENIED, 3).exits(Exit::Unauthorised);
 }
 
 #[test]
