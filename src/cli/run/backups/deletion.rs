@@ -53,7 +53,9 @@ pub(super) async fn prune(run: &CommandContext, args: &BackupsPruneArgs) -> Resu
         policy: args.policy(),
     };
     if args.retire {
-        return Box::pin(super::retirement::retire(run, &session, args, request)).await;
+        let prune = async |request| plan_and_delete(run, &session, args, request).await;
+        let retired = super::retirement::retire_collections(run, &session, args, request, prune);
+        return Box::pin(retired).await;
     }
     plan_and_delete(run, &session, args, request).await
 }
