@@ -20,6 +20,22 @@ const STREAMED_DOCUMENT_VERSION: &str = "1.1";
 /// The version of a folder with features: a base, a differential, or an encrypted one.
 pub(super) const VERSION_2: &str = "2.0";
 
+/// The members of `metadata` that a header is parsed from.
+pub(super) const METADATA_NAMES: [&str; 12] = [
+    "version",
+    "timestamp",
+    "collection",
+    "weaviate_version",
+    "type",
+    "object_count",
+    "batch_size",
+    "options",
+    "started",
+    "finished",
+    "resumed",
+    "sealed",
+];
+
 /// Whether an archive has objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contents {
@@ -63,6 +79,10 @@ pub struct Options {
     pub properties: Vec<String>,
     /// False if vectors were left out.
     pub vectors: bool,
+    /// False if only the schema was saved, as in the documents of the Python elysiactl; set when the archive is created.
+    /// Folders and the documents of earlier versions lack it, and their seal and hash depend on that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub include_data: Option<bool>,
     /// The collections that were backed up together, including this one; empty if it was alone.
     pub group: Vec<String>,
     /// The id of the job.
@@ -106,6 +126,7 @@ impl Default for Options {
             ids: String::new(),
             properties: Vec::new(),
             vectors: true,
+            include_data: None,
             group: Vec::new(),
             job: String::new(),
             incarnation: Vec::new(),
@@ -189,6 +210,7 @@ impl Header {
         let mut header = self.without_final_fields();
         header.options.format = format.to_owned();
         header.options.compression = codec.name().to_owned();
+        header.options.include_data = (format == "json").then_some(self.contents == Contents::Full);
         header
     }
 
@@ -500,6 +522,24 @@ mod tests {
             let read =
                 Header::parse(&header.metadata(is_sealed), header.definition.clone()).unwrap();
             assert_eq!(read, *header);
+        }
+    }
+
+    #[test]
+    fn a_new_document_says_whether_it_includes_data_and_an_earlier_header_stays_as_it_is() {
+        for (contents, expected) in [(Contents::Full, true), (Contents::SchemaOnly, false)] {
+            let header = Header {
+                contents,
+                ..header()
+            };
+            let written = |format| header.for_new_archive(format, Codec::None).metadata(true);
+            let member = format!(r#","include_data":{expected}"#);
+            assert!(written("json").contains(&member));
+            assert!(!written("jsonl").contains("include_data"));
+
+            let earlier = written("json").replace(&member, "");
+            let read = Header::parse(&earlier, header.definition.clone()).unwrap();
+            assert_eq!(read.metadata(true), earlier);
         }
     }
 
