@@ -22,6 +22,8 @@ pub struct Scanner<R> {
     /// The number of the line at the offset `counted` of the buffer.
     line: u64,
     counted: usize,
+    /// If set, only this many bytes of the current value are kept.
+    kept_bytes: Option<usize>,
 }
 
 impl<R: Read> Scanner<R> {
@@ -35,6 +37,7 @@ impl<R: Read> Scanner<R> {
             before: 0,
             line: 1,
             counted: 0,
+            kept_bytes: None,
         }
     }
 
@@ -159,6 +162,18 @@ impl<R: Read> Scanner<R> {
         }
     }
 
+    /// Like [`Self::value`], for a value of any length, of which `out` gets only the first `kept_bytes`. Returns true if
+    /// that is the whole value.
+    pub(crate) fn start_of_value(&mut self, out: &mut Vec<u8>, kept_bytes: usize) -> Result<bool> {
+        self.peek_token()?;
+        let start = self.position();
+        self.kept_bytes = Some(kept_bytes);
+        let read = self.value(out);
+        self.kept_bytes = None;
+        out.truncate(kept_bytes);
+        read.map(|()| self.position() - start == out.len() as u64)
+    }
+
     /// Consumes the next JSON value and returns its text, unparsed.
     pub fn text(&mut self) -> Result<String> {
         let mut out = Vec::new();
@@ -173,7 +188,7 @@ impl<R: Read> Scanner<R> {
             let taken = found.unwrap_or(rest.len());
             out.extend_from_slice(&rest[..taken]);
             self.at += taken;
-            self.check_length(out)?;
+            self.limit_length(out)?;
             if found.is_some() {
                 break;
             }
@@ -181,7 +196,11 @@ impl<R: Read> Scanner<R> {
         Ok(())
     }
 
-    fn check_length(&self, out: &[u8]) -> Result<()> {
+    /// Cuts a value of which only the start is kept, and refuses any other that is too long.
+    fn limit_length(&self, out: &mut Vec<u8>) -> Result<()> {
+        if let Some(kept_bytes) = self.kept_bytes {
+            out.truncate(kept_bytes);
+        }
         if out.len() <= MAX_LINE {
             return Ok(());
         }
@@ -283,6 +302,19 @@ mod tests {
         assert_eq!(scanner.peek_token().unwrap(), None);
         assert_eq!(scanner.position(), text.len() as u64);
         assert_eq!(scanner.line(), values.len() as u64);
+    }
+
+    #[test]
+    fn a_long_value_is_passed_over_in_constant_memory() {
+        let long = format!(r#"{{"a":["{}",1]}}"#, r"x\\".repeat(200_000));
+        let text = format!("{long} [1]");
+        let mut scanner = Scanner::new(text.as_bytes());
+        let mut out = Vec::new();
+        assert!(!scanner.start_of_value(&mut out, 3).unwrap());
+        assert_eq!(out, br#"{"a"#);
+        assert!(out.capacity() < 200_000);
+        assert!(scanner.start_of_value(&mut out, 3).unwrap());
+        assert_eq!(out, b"[1]");
     }
 
     #[test]

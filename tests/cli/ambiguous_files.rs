@@ -170,32 +170,133 @@ fn vectors_beside_the_objects_are_refused_with_a_line_that_joins_them() {
         "my model": {"name": "m", "rows": [[2, 1]]},
     });
     write(&world, "own.json", file.to_string());
-    let ended = assert_refused(&world, world.run("col restore own.json"), "`my model.rows`");
+    let ended = assert_refused(&world, world.run("col restore own.json"), "`my model`");
     follow_hint(&world, &ended);
     world.run("col restore joined.json").succeeds();
     assert_eq!(arrived(&world), [json!({"text": "a", "@": [2.0, 1.0]})]);
 }
 
+/// The flags at the end of the hint.
+#[track_caller]
+fn hinted_flags(ended: &Ended) -> &str {
+    let (_, hint) = ended.stderr.rsplit_once(", pass ").unwrap();
+    hint.lines().next().unwrap()
+}
+
+#[test]
+fn a_large_member_is_refused_until_a_flag_drops_it() {
+    let world = notes();
+    let file = json!({"size": 16, "data": [{"id": 1, "text": "a"}], "matrix": "AAAA".repeat(64)});
+    let flags = "--flat --derive-ids --verify";
+    let ended = restore(&world, "a.json", file.to_string(), flags);
+    let ended = assert_refused(&world, ended, "not be restored: `matrix`");
+
+    let flags = format!("{flags} {}", hinted_flags(&ended));
+    restore(&world, "a.json", file.to_string(), &flags)
+        .succeeds()
+        .assert_says("are left out: `size`");
+    assert_eq!(arrived(&world), [json!({"text": "a"})]);
+}
+
 #[test]
 #[ignore = "thorough"]
-fn lists_of_numbers_that_cannot_be_joined_are_refused_with_a_line_that_removes_them() {
-    for lists in [json!([null, [1, 2]]), json!([[[1], [2]], [[3]]])] {
+fn vectors_by_id_and_a_list_without_ids_are_refused_with_a_line_that_joins_them() {
+    let vector = vec![0.5; 70];
+    let long = "b".repeat(250);
+    for (member, expected) in [
+        (
+            json!({"7": vector}),
+            vec![json!({"text": "a", "@": vector})],
+        ),
+        (
+            json!([{"text": long}]),
+            vec![json!({"text": "a"}), json!({"text": long})],
+        ),
+    ] {
         let world = notes();
-        let file = json!({"objects": [{"id": ID}], "points": lists}).to_string();
-        let ended = assert_refused(&world, restore(&world, "a.json", file, ""), "`points`");
-        follow_hint(&world, &ended);
+        let file = json!({"items": [{"id": 7, "text": "a"}], "more": member}).to_string();
+        let ended = restore(&world, "a.json", file, "--flat --derive-ids");
+        follow_hint(&world, &assert_refused(&world, ended, "`more`"));
         world
-            .run("col restore chosen.json --schema t.json")
+            .run("col restore joined.json --schema t.json --flat --derive-ids")
             .succeeds();
-        assert_eq!(arrived(&world), [json!({})]);
+        let mut stored = arrived(&world);
+        stored.sort_by_key(|it| it["text"].to_string());
+        assert_eq!(stored, expected);
     }
 }
 
 #[test]
-fn only_lists_of_lists_of_numbers_matter_and_only_if_vectors_are_restored() {
+fn a_folder_with_arrays_is_refused_until_a_flag_drops_them() {
+    let world = notes();
+    std::fs::create_dir(world.at("all")).unwrap();
+    write(&world, "all/a.csv", format!("id,text\n{ID},a"));
+    for name in ["a.npy", "b.NPZ", "c.safetensors", "README.md"] {
+        write(&world, &format!("all/{name}"), "?");
+    }
+    let line = "col restore all --schema t.json";
+    let ended = assert_refused(&world, world.run(line), "`a.npy`, `b.NPZ`, `c.safetensors`");
+    world
+        .run(&format!("{line} {}", hinted_flags(&ended)))
+        .succeeds();
+    assert_eq!(arrived(&world), [json!({"text": "a"})]);
+}
+
+#[test]
+fn vectors_as_base64_need_their_type() {
+    let world = notes();
+    let line = json!({"id": ID, "vector": "AL4APA=="}).to_string();
+    let ended = restore(&world, "a.jsonl", &line, "");
+    assert_refused(&world, ended, "--vector-type f32");
+    restore(&world, "a.jsonl", &line, "--vector-type f16").succeeds();
+    assert_eq!(arrived(&world), [json!({"@": [-1.5, 1.0]})]);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn quotes_that_may_be_text_are_refused_with_a_line_that_keeps_them() {
+    for (texts, code) in [
+        (["\"Come in.", "Have tea.\""], Exit::Incompatible),
+        (["\"Early\" peas", "A pot"], Exit::Difference),
+    ] {
+        let world = notes();
+        let [first, second] = texts;
+        let other = ID.replace('a', "b");
+        let table = format!("\u{feff}id\ttext\r\n{ID}\t{first}\r\n{other}\t{second}\r\n");
+        let ended = restore(&world, "a.tsv", table, "").exits(code);
+        let line = ended.stderr.split('`').find(|it| it.starts_with("sed "));
+        run_in_shell(&world, line.unwrap()).succeeds();
+        world
+            .run("col restore quoted.tsv --schema t.json")
+            .succeeds();
+        assert_eq!(arrived(&world), texts.map(|it| json!({"text": it})));
+    }
+}
+
+#[test]
+fn a_second_header_is_refused_and_its_tables_are_restored_from_a_folder() {
+    let world = notes();
+    let tables = ["id,text\n1,2\n", "text,id\n2,3\n"];
+    let ended = restore(&world, "a.csv", tables.concat(), "--derive-ids");
+    assert_refused(&world, ended, "line 3 has the names").assert_says("pass their folder");
+
+    std::fs::create_dir(world.at("all")).unwrap();
+    write(&world, "all/a.csv", tables[0]);
+    write(&world, "all/b.csv", tables[1]);
+    world
+        .run("col restore all --schema t.json --derive-ids")
+        .succeeds();
+    assert_eq!(
+        arrived(&world),
+        [json!({"text": "2"}), json!({"text": "2"})]
+    );
+}
+
+#[test]
+fn a_small_member_matters_only_with_a_vector_for_each_object_and_if_vectors_are_restored() {
     let world = notes();
     let mut file = json!({"documents": [{"text": "a"}], "models": ["m1"], "shape": [1, 2],
-        "pairs": [["a", 1]], "none": [[]]});
+        "pairs": [["a", 1]], "none": [[]], "box": [[0, 0], [1, 1]]});
     restore(&world, "a.json", file.to_string(), "--flat --derive-ids").succeeds();
     assert_eq!(arrived(&world), [json!({"text": "a"})]);
 
@@ -225,11 +326,17 @@ fn two_lists_of_objects_are_not_joined_unasked() {
         );
         let ended = restore(&world, "a.json", file, &format!("--flat {flags}"));
         let ended = assert_refused(&world, ended, &format!("`{second}`, `documents`"));
-        follow_hint(&world, &ended);
+        ended.assert_says("--column documents=");
         world
-            .run("col restore chosen.json --schema t.json --flat --name T")
+            .run("col restore a.json --schema t.json --flat --column documents=")
             .succeeds();
         assert_eq!(arrived(&world), [json!({"text": "part"})]);
+
+        follow_hint(&world, &ended);
+        world
+            .run("col restore joined.json --schema t.json --flat --name Both")
+            .succeeds();
+        assert_eq!(world.store().count("Both"), 2);
     }
 }
 

@@ -10,6 +10,7 @@ mod mutants;
 mod roundtrip;
 mod rows;
 mod salvage;
+mod unused_members;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

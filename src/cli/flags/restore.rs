@@ -106,7 +106,7 @@ pub(crate) struct RestoreArgs {
     /// JSON field that holds the properties, such as payload, metadata or _source [default: properties]
     #[arg(long, value_name = "MEMBER")]
     pub properties_from: Option<String>,
-    /// The type of the numbers in vectors that are stored as bytes; Parquet needs it, and base64 is f32 without it
+    /// The type of the numbers in vectors that are stored as bytes; Parquet and the base64 of other programs need it
     #[arg(long, value_name = "TYPE", value_parser = ["f16", "bf16", "f32", "f64", "i8"])]
     pub vector_type: Option<String>,
     #[command(flatten)]

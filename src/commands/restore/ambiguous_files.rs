@@ -1,5 +1,5 @@
-//! Refuses a file of another program whose objects could only be restored by a guess, or without a declared property that
-//! only the name of its folder has.
+//! Refuses a file of another program whose objects could only be restored by a guess, or without data that no flag leaves
+//! out, such as a member beside the objects, or a declared property that only the name of its folder has.
 
 use std::path::PathBuf;
 
@@ -30,6 +30,10 @@ pub(super) fn refuse_ambiguous_file(
     };
     if !request.restores_objects(&planned.archive) {
         return Ok(());
+    }
+
+    if let Some(note) = &columns.left_out_note {
+        session.emit_note(&format!("`{}`: {note}", request.archive.display()));
     }
 
     let has_begun = request.retry.is_some()

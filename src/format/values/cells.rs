@@ -443,6 +443,23 @@ impl ValueConversion {
     }
 }
 
+/// True if the JSON value is a string that would be read as the base64 of f32 numbers, were it a vector. The string does
+/// not say which type its numbers have.
+pub(crate) fn is_base64_of_numbers(json: &str) -> bool {
+    let Some(inner) = json.strip_prefix('"') else {
+        return false;
+    };
+    // Most texts show at once that they are none.
+    let mut start = inner.trim_matches([' ', '"']).bytes().take(64);
+    if !start.all(|it| it.is_ascii_alphanumeric() || b"+/=\\".contains(&it)) {
+        return false;
+    }
+    let text = unquote_if_json_string(json);
+    let text = text.trim().as_bytes();
+    let is_whole = |length: usize| length > 0 && length.is_multiple_of(size_of::<f32>());
+    STANDARD.check(text).is_ok() && STANDARD.decoded_length(text).is_ok_and(is_whole)
+}
+
 /// Converts the quoted numbers in a JSON list to numbers: `["0.5"]` becomes `[0.5]`.
 fn unquote_numbers(list: &str) -> ConversionResult {
     let number = |(index, part): (usize, &str)| match part.parse::<f64>() {

@@ -335,6 +335,9 @@ pub(super) fn drop_other_collections(
     if dropped.is_empty() {
         return Ok(None);
     }
+    for list in &dropped {
+        outline.members.mark_list_used(list.place.start);
+    }
     let count: u64 = dropped.iter().map(|it| it.place.count).sum();
     outline.stated_count = outline.stated_count.map(|it| it.saturating_sub(count));
     let names = Vec::from_iter(dropped.iter().map(|it| it.path.join(".")));

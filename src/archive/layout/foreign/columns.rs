@@ -9,9 +9,10 @@ use super::mapping::{
 use super::named_columns::PropertyAndVectorNames;
 use super::reading::ForeignFileOptions;
 use crate::error::{Error, Kind, Result};
-use crate::format::values::cells::ValueOrigin;
+use crate::format::values::cells::{ValueOrigin, is_base64_of_numbers};
 use crate::format::values::json::{
-    MAX_COLUMNS, is_uuid, list_first_names_for_message, short_excerpt, unquote_if_json_string,
+    MAX_COLUMNS, is_map_of_vectors, is_uuid, list_first_names_for_message, members_of,
+    short_excerpt, unquote_if_json_string,
 };
 use crate::model::{DataType, PropertyType, stored_name};
 use crate::pipe::{decode_vector, dimensions};
@@ -36,6 +37,8 @@ pub(crate) struct ColumnPlan {
     pub advice: FlagSuggestions,
     /// What the file leaves open about its columns and its lists.
     pub ambiguities: Vec<Ambiguity>,
+    /// The note about the members that are left out without a flag.
+    pub left_out_note: Option<String>,
 }
 
 /// Something that a file leaves open.
@@ -148,6 +151,42 @@ fn has_text_format_escapes(cell: &str) -> bool {
     true
 }
 
+/// True if the JSON `value` has vectors by name, also as the text of a cell, of which one is plain base64.
+fn has_base64_by_name(value: &str) -> bool {
+    let unquoted;
+    let mut object = value;
+    if value.starts_with("\"{") {
+        unquoted = unquote_if_json_string(value);
+        object = &unquoted;
+    }
+    // The reader of Parquet writes typed numbers as `{"$f32":…}`.
+    if !object.starts_with('{') || object.starts_with("{\"$") {
+        return false;
+    }
+    // Lists of numbers, which most rows have, are not worth parsing.
+    let after_colons = object.split(':').skip(1);
+    let has_string = after_colons
+        .map(str::trim_start)
+        .any(|it| it.starts_with('"'));
+    if !has_string || !is_map_of_vectors(object) {
+        return false;
+    }
+    let members = members_of(object).unwrap_or_default();
+    members.iter().any(|(_, it)| is_base64_of_numbers(it))
+}
+
+/// True if the member `_additional` of a GraphQL reply has a vector that is plain base64.
+fn has_base64_in_additional(value: &str) -> bool {
+    let members = members_of(value).unwrap_or_default();
+    members
+        .iter()
+        .any(|(name, vector)| matches!(&**name, "vector" | "vectors") && has_base64_vector(vector))
+}
+
+fn has_base64_vector(value: &str) -> bool {
+    is_base64_of_numbers(value) || has_base64_by_name(value)
+}
+
 /// What the first pass has seen of each column of a file, such as its first value and its likely data type.
 #[derive(Clone, Default)]
 pub(super) struct ObservedColumns {
@@ -171,8 +210,10 @@ struct ObservedColumn {
     has_null_mark: bool,
     /// True if a cell has backslashes, each of which may begin an escape of PostgreSQL's text format.
     has_escapes: bool,
-    /// True if a cell of Parquet has raw bytes, also as a member of an object.
+    /// True if a value has bytes of an unknown type, raw in Parquet or as base64, also as a member of an object.
     has_bytes: bool,
+    /// Tells whether a value has base64 where a vector could be.
+    has_base64: fn(&str) -> bool,
     guess: DataTypeGuess,
     /// True if the column has lists of integers that differ in length, such as those of categories.
     is_ragged: bool,
@@ -185,7 +226,8 @@ impl ObservedColumn {
         shown.unwrap_or_default()
     }
 
-    fn record_value(&mut self, value: &str, origin: ValueOrigin) {
+    fn record_value(&mut self, value: &str, context: RowContext) {
+        self.has_bytes = self.has_bytes || !context.has_f32_bytes && (self.has_base64)(value);
         self.guess.widen_to_fit(value, self.context.origin);
         if self.guess != DataTypeGuess::Nothing
             && self.may_be_vector()
@@ -194,7 +236,7 @@ impl ObservedColumn {
         {
             self.is_ragged = self.dimensions != Some(value.split(',').count());
         }
-        match origin {
+        match context.origin {
             ValueOrigin::Text(_) => {
                 self.has_null_mark |= value == r#""\\N""#;
                 self.has_escapes = self.has_escapes || has_text_format_escapes(value);
@@ -238,7 +280,7 @@ impl ObservedColumns {
         let is_full = self.by_name.len() >= MAX_COLUMNS;
         match self.by_name.get_mut(name) {
             Some(column) if column.sample != "null" || value == "null" => {
-                return column.record_value(value, context.origin);
+                return column.record_value(value, context);
             }
             None if is_full => return,
             _ => {}
@@ -265,6 +307,7 @@ impl ObservedColumns {
             _ => "number",
         };
 
+        let (target, _) = mapping.target(name, value, context);
         let mut column = ObservedColumn {
             sample: short_excerpt(value).to_owned(),
             context,
@@ -274,9 +317,15 @@ impl ObservedColumns {
             has_null_mark: false,
             has_escapes: false,
             has_bytes: false,
+            // The first pass may not know the definition, which can make any column a named vector.
+            has_base64: match target {
+                ColumnTarget::Vector | ColumnTarget::Vectors => has_base64_vector,
+                ColumnTarget::Additional => has_base64_in_additional,
+                _ => is_base64_of_numbers,
+            },
             is_ragged: false,
             // Only a column that may become a new property is worth the time.
-            guess: match mapping.target(name, value, context).0 {
+            guess: match target {
                 ColumnTarget::Property(name) if mapping.property(&name).is_none() => {
                     DataTypeGuess::Any
                 }
@@ -284,7 +333,7 @@ impl ObservedColumns {
                 _ => DataTypeGuess::Nothing,
             },
         };
-        column.record_value(value, context.origin);
+        column.record_value(value, context);
         self.by_name.insert(name.to_owned(), column);
     }
 
@@ -292,9 +341,15 @@ impl ObservedColumns {
         self.named_by_rows.join(other.named_by_rows);
         for (name, column) in other.by_name {
             let guess = column.guess;
+            let has_bytes = column.has_bytes;
             let known = self.by_name.entry(name).or_insert(column);
             known.guess = known.guess.common_type_with(guess);
+            known.has_bytes |= has_bytes;
         }
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.by_name.keys()
     }
 
     pub fn names_for_message(&self) -> String {
@@ -592,7 +647,7 @@ impl ObservedColumns {
         ))
     }
 
-    /// Finds vectors that are raw bytes, unless the user has named the type of their numbers.
+    /// Finds vectors that are raw bytes or base64, unless the user has named the type of their numbers.
     fn untyped_vector_bytes(&self, mapping: &ColumnMapping) -> Option<Ambiguity> {
         if mapping.file_options.columns.vector_type.is_some() {
             return None;
@@ -604,7 +659,10 @@ impl ObservedColumns {
                 column.has_bytes
                     && matches!(
                         target,
-                        ColumnTarget::Vector | ColumnTarget::NamedVector(_) | ColumnTarget::Vectors
+                        ColumnTarget::Vector
+                            | ColumnTarget::NamedVector(_)
+                            | ColumnTarget::Vectors
+                            | ColumnTarget::Additional
                     )
             })?;
         Some(Ambiguity {

@@ -4,6 +4,7 @@ use std::io::{self, BufReader, Read as _};
 use std::sync::{Arc, OnceLock};
 
 use super::hash::OutOfOrderHasher;
+use super::hinted_files::{ANY_FILE, JOINED_DOCUMENT, QUOTED_TABLE};
 use super::opened_file::OpenedFile;
 use super::reading::ForeignFileOptions;
 use super::table;
@@ -12,7 +13,8 @@ use crate::archive::layout::document::bytes::detect_codec;
 use crate::error::{Error, Kind, Result};
 use crate::format::parquet::Input;
 use crate::format::{Codec, Decoder, none_if_malformed, unreadable_text_error};
-use crate::storage::{Handle, Stream};
+use crate::printed;
+use crate::storage::{Handle, Stream, is_remote};
 use crate::sync::Mutex;
 
 /// The extensions of files with one object in each row.
@@ -111,6 +113,20 @@ impl InputFile {
 
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// The path of the file as a word for a shell. It is [`ANY_FILE`] if `jq` or `sed` cannot read the file as it is, or if
+    /// the command of a hint would overwrite it.
+    pub fn word_for_shell(&self) -> String {
+        let path = self.at.path();
+        let extension = table::extension_without_compression(&self.name);
+        let is_text = matches!(extension.as_str(), "json" | "csv" | "tsv" | "txt");
+        let is_output = path.ends_with(JOINED_DOCUMENT) || path.ends_with(QUOTED_TABLE);
+        if !is_text || is_output || self.codec != Codec::None || is_remote(&path) {
+            return ANY_FILE.to_owned();
+        }
+        let path = path.strip_prefix(".").unwrap_or(&path);
+        printed::quoted(&path.display().to_string())
     }
 }
 

@@ -14,6 +14,9 @@ use crate::format::{Scanner, damaged};
 /// The number of bytes at the start of an unfinished value that are searched for its fault.
 const MAX_SEARCHED_BYTES: usize = 16 << 20;
 
+/// The number of bytes that are kept of a value that is only passed over.
+pub(super) const MAX_KEPT_BYTES: usize = 1 << 20;
+
 /// Where a value begins in a text.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TextPosition {
@@ -153,20 +156,56 @@ impl JsonScanner {
     /// Consumes the next value and puts its text, unparsed, into `out`, which is cleared first.
     pub fn value(&mut self, out: &mut Vec<u8>) -> Result<()> {
         self.peek_token()?;
-        self.scanner.value(out).map_err(|error| {
-            if !is_about_text(&error) {
-                return error;
-            }
-            let start = String::from_utf8_lossy(&out[..out.len().min(MAX_SEARCHED_BYTES)]);
-            let fault = self.last.find_syntax_error(&start);
-            fault.unwrap_or_else(|| self.last.locate(error))
-        })
+        let read = self.scanner.value(out);
+        read.map_err(|error| self.explain(error, out))
+    }
+
+    /// Like [`Self::value`], in constant memory: `out` gets only the first `kept_bytes`. Returns true if that is the
+    /// whole value.
+    pub fn start_of_value(&mut self, out: &mut Vec<u8>, kept_bytes: usize) -> Result<bool> {
+        self.peek_token()?;
+        let read = self.scanner.start_of_value(out, kept_bytes);
+        read.map_err(|error| self.explain(error, out))
+    }
+
+    /// Replaces the `error` of an unfinished value by the first fault in the part that was `read`, if it has one.
+    fn explain(&self, error: Error, read: &[u8]) -> Error {
+        if !is_about_text(&error) {
+            return error;
+        }
+        let start = String::from_utf8_lossy(&read[..read.len().min(MAX_SEARCHED_BYTES)]);
+        let fault = self.last.find_syntax_error(&start);
+        fault.unwrap_or_else(|| self.last.locate(error))
     }
 
     /// Consumes the next value and returns its text, unparsed. The text reuses the memory of `buffer`.
     pub fn text_in(&mut self, buffer: String) -> Result<String> {
         let mut bytes = buffer.into_bytes();
         self.value(&mut bytes)?;
+        self.decode_last(bytes)
+    }
+
+    /// Consumes the next value, which must be JSON, and returns its text. A long value is passed over unchecked, and
+    /// gives `None`.
+    pub fn short_json(&mut self) -> Result<Option<String>> {
+        let value = self.text_up_to(MAX_KEPT_BYTES)?;
+        if let Some(value) = &value {
+            self.parse_last::<IgnoredAny>(value)?;
+        }
+        Ok(value)
+    }
+
+    /// Consumes the next value and returns its text, unparsed; `None` if it is longer than `max_bytes`.
+    pub fn text_up_to(&mut self, max_bytes: usize) -> Result<Option<String>> {
+        let mut bytes = Vec::new();
+        if self.start_of_value(&mut bytes, max_bytes)? {
+            self.decode_last(bytes).map(Some)
+        } else {
+            Ok(None)
+        }
+    }
+
+    fn decode_last(&self, bytes: Vec<u8>) -> Result<String> {
         String::from_utf8(bytes).map_err(|_| {
             let error = damaged("the value is not UTF-8").with_hint("save the file as UTF-8");
             self.last.locate(error)

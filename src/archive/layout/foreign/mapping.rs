@@ -64,6 +64,8 @@ pub(super) struct RowContext {
     /// True if the column is an index that only the metadata of the file has.
     pub is_index: bool,
     pub own_names: ArchiveColumnRecognizer,
+    /// True if the object has the form in which our archives and the server write it, so its bytes are f32.
+    pub has_f32_bytes: bool,
     has_id: bool,
     has_uuid: bool,
 }
@@ -230,6 +232,7 @@ impl ColumnMapping {
             own_names: own_names.unwrap_or_else(|| {
                 ArchiveColumnRecognizer::from_column_names(members.iter().map(|(name, _)| &**name))
             }),
+            has_f32_bytes: origin == ValueOrigin::Server || has("class") && has("creationTimeUnix"),
             has_id: has("id"),
             has_uuid: has("uuid"),
         }

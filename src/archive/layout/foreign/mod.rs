@@ -22,6 +22,7 @@ mod folder;
 mod fuzz_tests;
 mod guess;
 mod hash;
+mod hinted_files;
 mod json_text;
 mod mapping;
 mod named_columns;
@@ -33,7 +34,9 @@ mod sequence;
 mod source;
 mod survey;
 mod table;
+mod table_ambiguity;
 mod text;
+mod unused_members;
 
 use std::collections::BTreeSet;
 

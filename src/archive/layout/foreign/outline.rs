@@ -3,22 +3,27 @@
 //! Objects stand in lists: an array, an object that has them by id, or the text itself with one object after another. A
 //! list may lie below other names, such as `data.Get.Article`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use super::columns::Ambiguity;
 use super::convert::{Converter, Row};
 use super::findings::ObjectListStatistics;
-use super::json_text::{JsonScanner, TextPosition};
+use super::json_text::{JsonScanner, MAX_KEPT_BYTES, TextPosition};
 use super::sequence::{MAX_FIRST_OBJECT_BYTES, is_object_sequence};
 use super::source::ForeignSource;
 use super::text::{
     BROKEN_LINE_HINT, ListShape, OBJECT_LIST_NAMES, each_member, next_object, read_member_name,
 };
+use super::unused_members::{DocumentMembers, Member};
+use crate::archive::header::{METADATA_NAMES, sealed_flag};
 use crate::error::{Error, Kind, Result};
-use crate::format::values::json::short_excerpt;
-use crate::format::{damaged, none_if_malformed};
+use crate::format::values::json::{JsonObjectWriter, short_excerpt};
+use crate::format::{MAX_LINE, damaged, none_if_malformed};
+use crate::model::CollectionName;
 
 /// The maximum depth of nested members in which lists are searched.
 const MAX_DEPTH: usize = 4;
@@ -83,17 +88,24 @@ pub(super) struct DocumentStructure {
     pub stated_count: Option<u64>,
     pub has_seal: bool,
     pub lists: Vec<ObjectList>,
+    pub members: DocumentMembers,
     pub number_lists: Vec<NumberLists>,
+    /// The paths of the objects that have lists of numbers by name, as vectors by id are.
+    pub number_maps: Vec<Vec<String>>,
+    /// What the lines of a table leave open.
+    pub table_ambiguity: Option<Ambiguity>,
     /// The members of the document that [`ARCHIVE_MEMBER_NAMES`] names.
     pub others: serde_json::Map<String, Value>,
     /// Members that hold neither objects nor anything else that is known.
     pub unknown: Vec<String>,
-    /// Members that were skipped although objects may be in them.
-    pub skipped: Vec<String>,
+    /// The paths of the members that were skipped although objects may be in them.
+    pub skipped: Vec<Vec<String>>,
     /// The member that says that another page follows.
     pub next_page: Option<String>,
     /// True if a member is a list of plain values, or has them by row number.
     has_column: bool,
+    /// True if the text has a table of contents of ours.
+    has_table_of_contents: bool,
     /// The first name of a text that has several members, all of which are objects with names of no known meaning.
     pub first_key: Option<String>,
 }
@@ -103,7 +115,7 @@ impl DocumentStructure {
     pub fn of(source: &ForeignSource, converter: &Converter) -> Result<Self> {
         let mut outline = DocumentStructure::default();
         if source.is_table() {
-            outline.lists.push(ObjectList::of_table(source, converter)?);
+            outline.scan_table(source, converter)?;
             return Ok(outline);
         }
         let mut text = source.open()?;
@@ -129,6 +141,9 @@ impl DocumentStructure {
             })?;
             if are_keys && count > 1 {
                 outline.first_key = first;
+            }
+            if outline.has_table_of_contents {
+                outline.members.forget_named(&ARCHIVE_MEMBER_NAMES);
             }
         }
         text.expect_end()?;
@@ -192,57 +207,204 @@ impl DocumentStructure {
         })
     }
 
+    /// Removes the members that `--column NAME=` drops, with the lists in them. Returns the names among the `renames` that
+    /// mean such a member, and so no column.
+    pub fn drop_flagged_members(&mut self, renames: &BTreeMap<String, String>) -> Vec<String> {
+        let columns = self.lists.iter().flat_map(|list| {
+            let names = list.findings.columns.names();
+            names.map(move |name| (name, list.place.start))
+        });
+        self.members.compare_names_with(columns);
+
+        let mut names = Vec::new();
+        for (name, _) in renames.iter().filter(|(_, new)| new.is_empty()) {
+            for Member { path, range, .. } in self.members.remove(name) {
+                self.lists.retain(|it| !range.contains(&it.place.start));
+                self.number_lists.retain(|it| !it.path.starts_with(&path));
+                self.skipped.retain(|it| !it.starts_with(&path));
+                names.push(name.clone());
+            }
+        }
+        names
+    }
+
+    fn scan_table(&mut self, source: &ForeignSource, converter: &Converter) -> Result<()> {
+        let mut list = ObjectList::new(0, ListShape::Lines, Vec::new());
+        let mut rows = source.rows();
+        let mut row = Row::default();
+        while rows.next(&mut row)? {
+            list.add(converter, &row)?;
+        }
+        let context = converter.mapping.context(&[], row.origin, row.own_names);
+        for name in &rows.names {
+            list.findings
+                .columns
+                .record_value(&converter.mapping, name, "null", context);
+        }
+        self.lists.push(list);
+        self.table_ambiguity = rows.ambiguity;
+        Ok(())
+    }
+
     fn scan_top_level_member(
         &mut self,
         text: &mut JsonScanner,
         name: &str,
         converter: &Converter,
     ) -> Result<()> {
-        let is_known = ARCHIVE_MEMBER_NAMES.contains(&name);
         match name {
-            "metadata" => read_unique_member(&mut self.metadata, text),
+            "metadata" => self.scan_metadata(text),
             "schema" | "classes" => {
-                read_unique_member(&mut self.schema, text)?;
+                let schema = read_valid_json(text)?;
                 self.schema_start = Some(text.last());
-                if name == "classes" {
-                    self.schema = self
-                        .schema
-                        .take()
-                        .map(|all| format!("{{\"classes\":{all}}}"));
-                }
-                Ok(())
-            }
-            _ if !is_known && matches!(text.peek_token()?, Some(b'{' | b'[')) && name != "seal" => {
-                let is_twice = self.lists.iter().any(|list| list.path == [name]);
-                if is_twice {
-                    Err(text.last().locate(duplicate_member_error(name)))
+                let schema = if name == "classes" {
+                    format!("{{\"classes\":{schema}}}")
                 } else {
-                    self.find_nested_lists(text, vec![name.to_owned()], converter)
-                }
+                    schema
+                };
+                set_unique_member(&mut self.schema, schema, text.last())
             }
-            _ => self.record_metadata_member(text, name),
+            "seal" => {
+                self.has_seal = true;
+                text.short_json().map(drop)
+            }
+            _ if ARCHIVE_MEMBER_NAMES.contains(&name) => self.scan_archive_member(text, name),
+            _ if matches!(text.peek_token()?, Some(b'{' | b'['))
+                && self.lists.iter().any(|list| list.path == [name]) =>
+            {
+                Err(text.last().locate(duplicate_member_error(name)))
+            }
+            _ => self.scan_member(text, vec![name.to_owned()], converter),
         }
     }
 
-    fn record_metadata_member(&mut self, text: &mut JsonScanner, name: &str) -> Result<()> {
-        self.has_seal |= name == "seal";
-        let value = read_valid_json(text)?;
-        self.detect_pagination_field(name, &value);
-        match name {
-            "object_count" | "totalResults" => self.stated_count = value.parse().ok(),
-            "class" | "collection" => self.class = serde_json::from_str(&value).ok(),
-            name if ARCHIVE_MEMBER_NAMES.contains(&name) && name != "integrity" => {
+    /// Keeps the part of `metadata` that a header is parsed from. Other programs use that name for data of their objects,
+    /// so a large rest counts as a member that is not used.
+    fn scan_metadata(&mut self, text: &mut JsonScanner) -> Result<()> {
+        let is_object = text.peek_token()? == Some(b'{');
+        let position = text.last();
+        let start = text.position();
+        let mut header = JsonObjectWriter::default();
+        let mut header_bytes = 0;
+        let mut other_bytes = 0;
+        let is_empty = if is_object {
+            each_member(text, |text, name| {
+                text.peek_token()?;
+                let start = text.position();
+                if METADATA_NAMES.contains(&name) {
+                    header.add_raw_member(name, Some(&read_valid_json(text)?));
+                    header_bytes += text.position() - start;
+                } else {
+                    text.short_json()?;
+                    other_bytes += name.len() as u64 + text.position() - start;
+                }
+                Ok(())
+            })?;
+            other_bytes == 0
+        } else {
+            text.short_json()?.is_some_and(|it| is_empty_value(&it))
+        };
+
+        let mut member = Member::new(vec!["metadata".to_owned()], start..text.position());
+        let is_header = header_bytes > 0;
+        if is_header {
+            member.bytes = other_bytes;
+        }
+        if member.is_large() || !(is_header || is_empty) {
+            self.members.add(member);
+        }
+        set_unique_member(&mut self.metadata, header.close(), position)
+    }
+
+    /// Reads a member that [`ARCHIVE_MEMBER_NAMES`] names. Without a table of contents of ours, only lists of tenants and
+    /// of aliases are understood: the `notes` of another program may be anything.
+    fn scan_archive_member(&mut self, text: &mut JsonScanner, name: &str) -> Result<()> {
+        let path = vec![name.to_owned()];
+        let is_list = text.peek_token()? == Some(b'[');
+        let start = text.position();
+        let is_understood = is_list && matches!(name, "tenants" | "aliases");
+        let is_ours = self.metadata.as_deref().and_then(sealed_flag).is_some();
+        let value = if is_understood || is_ours || name == "integrity" && !is_list {
+            Some(read_valid_json(text)?)
+        } else {
+            text.short_json()?
+        };
+
+        if !is_understood && !value.as_deref().is_some_and(is_empty_value) {
+            self.members
+                .add(Member::new(path.clone(), start..text.position()));
+        }
+        match value {
+            None => self.skipped.push(path),
+            Some(value) if name == "integrity" => {
+                self.has_table_of_contents = value.contains("\"frames\"")
+            }
+            Some(value) => {
                 self.others
                     .insert(name.to_owned(), text.parse_last(&value)?);
             }
-            _ => {}
         }
         Ok(())
     }
 
-    fn detect_pagination_field(&mut self, name: &str, value: &str) {
-        if PAGINATION_MEMBER_NAMES.contains(&name) && !matches!(value, "null" | "false" | "\"\"") {
-            self.next_page = Some(name.to_owned());
+    /// Reads the member at `path`, and records it with the lists of objects in it.
+    fn scan_member(
+        &mut self,
+        text: &mut JsonScanner,
+        path: Vec<String>,
+        converter: &Converter,
+    ) -> Result<()> {
+        let name = path.last().map_or("", String::as_str);
+        let is_nested = matches!(text.peek_token()?, Some(b'{' | b'['));
+        let start = text.position();
+        let is_admitted = self.members.admit(&path) || OBJECT_LIST_NAMES.contains(&name);
+
+        let has_data = if !is_nested {
+            text.short_json()?.is_none_or(|value| {
+                let is_header = self.record_header(name, &value, path.len() == 1);
+                !is_header && !is_empty_value(&value)
+            })
+        } else if is_admitted {
+            let list_count = self.lists.len();
+            self.find_nested_lists(text, path.clone(), converter)?;
+            // Without a list of objects, no part of the member can be used.
+            if self.lists.len() == list_count {
+                self.members.forget_after(start);
+            }
+            text.position() - start > "[]".len() as u64
+        } else {
+            read_unchecked_value(text, &mut Vec::new())?;
+            true
+        };
+
+        let member = Member::new(path, start..text.position());
+        if has_data && is_admitted {
+            self.members.add(member);
+        } else if has_data {
+            self.members.add_to_remainder(member);
+        }
+        Ok(())
+    }
+
+    /// Records what a plain value says about the objects of the document. Returns false if it says nothing.
+    fn record_header(&mut self, name: &str, value: &str, is_top_level: bool) -> bool {
+        match name {
+            "object_count" | "totalResults" if is_top_level => {
+                self.stated_count = value.parse().ok();
+                self.stated_count.is_some()
+            }
+            "class" | "collection" if is_top_level => {
+                self.class = serde_json::from_str(value).ok();
+                let is_name = |it: &str| CollectionName::parse(it).is_ok();
+                self.class.as_deref().is_some_and(is_name)
+            }
+            _ if PAGINATION_MEMBER_NAMES.contains(&name) => {
+                if !matches!(value, "null" | "false" | "\"\"") {
+                    self.next_page = Some(name.to_owned());
+                }
+                true
+            }
+            _ => false,
         }
     }
 
@@ -260,7 +422,13 @@ impl DocumentStructure {
                     let start = text.position();
                     self.scan_object_list(text, start, ListShape::Array, path, converter)
                 }
-                _ => {
+                first => {
+                    if matches!(first, Some(b'-' | b'0'..=b'9'))
+                        && let [outer @ .., _] = &path[..]
+                        && self.number_maps.last().is_none_or(|last| last != outer)
+                    {
+                        self.number_maps.push(outer.to_vec());
+                    }
                     self.has_column |= path.len() == 1;
                     self.unknown
                         .push(format!("`{}` (a list, not of objects)", path.join(".")));
@@ -269,7 +437,7 @@ impl DocumentStructure {
                         .is_some_and(|name| OBJECT_LIST_NAMES.contains(&name.as_str()));
                     let array = skip_array(text)?;
                     if array.may_have_objects || is_for_objects {
-                        self.skipped.push(format!("`{}`", path.join(".")));
+                        self.skipped.push(path.clone());
                     }
                     if array.has_number_list {
                         let count = array.count;
@@ -281,7 +449,7 @@ impl DocumentStructure {
         }
 
         if path.len() > MAX_DEPTH {
-            self.skipped.push(format!("`{}`", path.join(".")));
+            self.skipped.push(path);
             return read_unchecked_value(text, &mut Vec::new());
         }
 
@@ -295,28 +463,14 @@ impl DocumentStructure {
         let mut name = read_member_name(text)?;
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
-            let mut list = ObjectList::new(start, ListShape::Map, path);
-            let text_of_first = text.text()?;
-            let first = Row {
-                text: text_of_first,
-                start: Some(text.last()),
-                name,
-                number: 1,
-                ..Row::default()
-            };
-            list.add(converter, &first)?;
-            return self.scan_rest_of_list(text, list, converter);
+            let list = ObjectList::new(start, ListShape::Map, path);
+            return self.scan_map_of_objects(text, list, name, converter);
         }
 
         self.has_column |= path.len() == 1 && name.parse::<u64>().is_ok();
         loop {
-            match text.peek_token()? {
-                Some(b'{' | b'[') => {
-                    let below = path.iter().cloned().chain([name]).collect();
-                    self.find_nested_lists(text, below, converter)?;
-                }
-                _ => self.detect_pagination_field(&name, &read_valid_json(text)?),
-            }
+            let below = path.iter().cloned().chain([name]).collect();
+            self.scan_member(text, below, converter)?;
             if text.peek_token()? != Some(b',') {
                 return text.token(b'}');
             }
@@ -333,21 +487,50 @@ impl DocumentStructure {
         path: Vec<String>,
         converter: &Converter,
     ) -> Result<()> {
-        self.scan_rest_of_list(text, ObjectList::new(start, shape, path), converter)
-    }
-
-    fn scan_rest_of_list(
-        &mut self,
-        text: &mut JsonScanner,
-        mut list: ObjectList,
-        converter: &Converter,
-    ) -> Result<()> {
+        let mut list = ObjectList::new(start, shape, path);
         let mut row = Row::default();
-        while next_object(text, list.place.shape, list.place.count, &mut row)? {
+        while next_object(text, shape, list.place.count, &mut row)? {
             list.add(converter, &row)?;
         }
         self.lists.push(list);
         Ok(())
+    }
+
+    /// Reads the rest of a map whose first member, `name`, is an object. Under a name of no known meaning, such a member
+    /// may be a whole index and no object of a collection, so it is not read beyond a limit.
+    fn scan_map_of_objects(
+        &mut self,
+        text: &mut JsonScanner,
+        mut list: ObjectList,
+        mut name: String,
+        converter: &Converter,
+    ) -> Result<()> {
+        let is_for_objects = |name: &String| OBJECT_LIST_NAMES.contains(&name.as_str());
+        let max_bytes = if list.path.iter().any(is_for_objects) {
+            MAX_LINE
+        } else {
+            MAX_FIRST_OBJECT_BYTES as usize
+        };
+        loop {
+            if let Some(object) = text.text_up_to(max_bytes)? {
+                let row = Row {
+                    text: object,
+                    start: Some(text.last()),
+                    name,
+                    number: list.place.count + 1,
+                    ..Row::default()
+                };
+                list.add(converter, &row)?;
+            } else {
+                list.add_too_long_object(text.last(), max_bytes);
+            }
+            if text.peek_token()? == Some(b'}') {
+                self.lists.push(list);
+                return text.token(b'}');
+            }
+            text.token(b',')?;
+            name = read_member_name(text)?;
+        }
     }
 }
 
@@ -364,20 +547,13 @@ impl ObjectList {
         }
     }
 
-    fn of_table(source: &ForeignSource, converter: &Converter) -> Result<Self> {
-        let mut list = ObjectList::new(0, ListShape::Lines, Vec::new());
-        let mut rows = source.rows();
-        let mut row = Row::default();
-        while rows.next(&mut row)? {
-            list.add(converter, &row)?;
-        }
-        let context = converter.mapping.context(&[], row.origin, row.own_names);
-        for name in &rows.names {
-            list.findings
-                .columns
-                .record_value(&converter.mapping, name, "null", context);
-        }
-        Ok(list)
+    /// Counts an object that was passed over. The list cannot be restored then.
+    fn add_too_long_object(&mut self, start: TextPosition, max_bytes: usize) {
+        let message = format!("the object is longer than {} MiB", max_bytes >> 20);
+        let error = start.locate(Error::new(Kind::Incompatible, message));
+        self.place.count += 1;
+        self.findings.objects += 1;
+        self.findings.failure.get_or_insert(Arc::new(error));
     }
 
     /// Adds a row. Fails if it is not JSON, because nothing that follows can be trusted, and for any fault in a list that is
@@ -440,10 +616,10 @@ fn is_number_list(value: &[u8]) -> bool {
     value.starts_with(b"[") && !value.contains(&b'"') && value.iter().any(u8::is_ascii_digit)
 }
 
-/// Reads a value of an array or an object into `out`. It is parsed only if no comma or closing bracket follows, because
-/// the value has then usually ended in the wrong place.
+/// Reads a value of an array or an object, and puts its start into `out`. It is parsed only if no comma or closing bracket
+/// follows, because the value has then usually ended in the wrong place.
 fn read_unchecked_value(text: &mut JsonScanner, out: &mut Vec<u8>) -> Result<()> {
-    text.value(out)?;
+    text.start_of_value(out, MAX_KEPT_BYTES)?;
     let start = text.last();
     if matches!(text.peek_token()?, Some(b',' | b']' | b'}')) {
         return Ok(());
@@ -459,11 +635,14 @@ fn read_valid_json(text: &mut JsonScanner) -> Result<String> {
     Ok(value)
 }
 
-fn read_unique_member(slot: &mut Option<String>, text: &mut JsonScanner) -> Result<()> {
-    match slot.replace(read_valid_json(text)?) {
-        Some(_) => Err(text
-            .last()
-            .locate(duplicate_member_error("metadata` or `schema"))),
+fn is_empty_value(json: &str) -> bool {
+    matches!(json, "null" | "\"\"" | "[]" | "{}")
+}
+
+/// Stores the `value` of a member that begins at `start`, and that a document may have only once.
+fn set_unique_member(slot: &mut Option<String>, value: String, start: TextPosition) -> Result<()> {
+    match slot.replace(value) {
+        Some(_) => Err(start.locate(duplicate_member_error("metadata` or `schema"))),
         None => Ok(()),
     }
 }

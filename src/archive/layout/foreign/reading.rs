@@ -63,11 +63,12 @@ impl Reading {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ColumnMappingOptions {
-    /// The new names of columns. A column whose new name is empty is left out.
+    /// The new names of columns. A column whose new name is empty is left out, as is a member of a document or a file of
+    /// arrays in a folder.
     pub renames: BTreeMap<String, String>,
     /// The member that holds the properties; without it `properties`.
     pub properties_from: Option<String>,
-    /// How bytes are read as a vector; without it as f32.
+    /// How bytes are read as a vector. Without it they are f32, and a restore refuses bytes that may be anything else.
     pub vector_type: Option<VectorType>,
     /// If all collections of the file are restored together: the others, beside the one that the [`Reading`] names.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]

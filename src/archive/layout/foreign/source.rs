@@ -5,6 +5,7 @@ use std::io::{BufReader, Read};
 use std::sync::Arc;
 
 use super::by_columns::{self, ColumnOrientedTable};
+use super::columns::Ambiguity;
 use super::convert::Row;
 use super::export::ExportedCollection;
 use super::files::{HashedInputFiles, InputFile, InputFileFormat};
@@ -142,6 +143,7 @@ impl ForeignSource {
             files: 0..self.files.all.len(),
             current: None,
             names: BTreeSet::new(),
+            ambiguity: None,
         }
     }
 
@@ -228,6 +230,8 @@ pub(super) struct MultiFileRowReader {
     current: Option<FileRowReader>,
     /// The names of the columns in the files so far, also of those without values.
     pub names: BTreeSet<String>,
+    /// The first thing that the lines of the finished files leave open.
+    pub ambiguity: Option<Ambiguity>,
 }
 
 enum FileRowReader {
@@ -259,6 +263,16 @@ impl MultiFileRowReader {
             {
                 return Ok(true);
             }
+            if self.ambiguity.is_none()
+                && let Some(FileRowReader::Csv(table)) = &self.current
+            {
+                self.ambiguity = table.ambiguity().map(|mut found| {
+                    if !row.file.is_empty() {
+                        found.message = format!("`{}`: {}", row.file, found.message);
+                    }
+                    found
+                });
+            }
             if let Some(file) = self.current_file() {
                 file.check_unchanged()?;
             }
@@ -286,7 +300,8 @@ impl MultiFileRowReader {
         }
         Ok(match source.files.all[index].syntax {
             InputFileFormat::Csv => {
-                let table = CsvReader::open(source.open_decompressed(index)?)?;
+                let file = source.files.all[index].word_for_shell();
+                let table = CsvReader::open(source.open_decompressed(index)?, &file)?;
                 self.names.extend(table.names.iter().cloned());
                 FileRowReader::Csv(Box::new(table))
             }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::ambiguity::ambiguities_of_lists;
+use super::ambiguity::{add_findings_of_document, unread_arrays};
 use super::choice::{self, ChosenCollection, ListOwner, owner_of_list};
 use super::columns::ColumnPlan;
 use super::convert::Converter;
@@ -21,6 +21,7 @@ use super::objects::ForeignObjectReader;
 use super::outline::{DocumentStructure, ListLocation};
 use super::reading::{ForeignFileOptions, Reading};
 use super::source::{ForeignSource, SourceKind};
+use super::table::extension_without_compression;
 use crate::archive::header::{Contents, Header, sealed_flag};
 use crate::archive::layout::Location;
 use crate::archive::trailer::TenantState;
@@ -34,6 +35,9 @@ use crate::model::{CollectionName, Definition};
 /// The number of objects at the start of a file without a definition that are converted as a test. The file is refused
 /// if all of them fail, and its sample object fails too.
 const FIRST_BATCH_OBJECTS: u64 = 1_000;
+
+/// The extensions of files with arrays of numbers, in which programs keep the vectors of the tables beside them.
+const ARRAY_EXTENSIONS: [&str; 3] = ["npy", "npz", "safetensors"];
 
 /// What is known about a file of another program: its tenants and aliases, whether it lacks a definition, and notes on
 /// how it is read.
@@ -86,13 +90,24 @@ pub(super) struct FirstPass {
     pub(super) outline: DocumentStructure,
     /// The files of a folder that hold rows and are not named like tables.
     unread_files_with_rows: Vec<String>,
+    /// The files of a folder that hold arrays, unless `--column` drops them.
+    array_files: Vec<String>,
+    /// The names in `--column NAME=` that mean a member of the document or a file of the folder, and so no column.
+    dropped_names: Vec<String>,
 }
 
 impl FirstPass {
     pub(super) fn of(at: &Location, file_options: &ForeignFileOptions) -> Result<Self> {
         let mut pass = FirstPass::scan_source(ForeignSource::of(at, file_options)?, file_options)?;
-        if let SourceKind::Folder(others) = &pass.source.kind {
-            for name in others {
+        let renames = &file_options.columns.renames;
+        if let SourceKind::Folder(others) = &mut pass.source.kind {
+            let is_array = |name: &mut String| {
+                ARRAY_EXTENSIONS.contains(&extension_without_compression(name).as_str())
+            };
+            (pass.dropped_names, pass.array_files) = others
+                .extract_if(.., is_array)
+                .partition(|name| renames.get(name).is_some_and(String::is_empty));
+            for name in others.iter() {
                 if file_has_objects(
                     &Location::new(&at.storage, at.key_of_file(name)),
                     file_options,
@@ -112,6 +127,8 @@ impl FirstPass {
         {
             return FirstPass::scan_source(table, file_options);
         }
+        let dropped_members = pass.outline.drop_flagged_members(renames);
+        pass.dropped_names.extend(dropped_members);
         Ok(pass)
     }
 
@@ -125,6 +142,8 @@ impl FirstPass {
             source,
             outline,
             unread_files_with_rows: Vec::new(),
+            array_files: Vec::new(),
+            dropped_names: Vec::new(),
         })
     }
 }
@@ -236,8 +255,13 @@ impl ForeignFileAnalysis {
             source,
             mut outline,
             unread_files_with_rows,
+            array_files,
+            dropped_names,
         } = pass;
-        let file_options = &source.adapt_file_options(file_options);
+        let mut file_options = source.adapt_file_options(file_options);
+        let renames = &mut file_options.columns.renames;
+        renames.retain(|name, _| !dropped_names.contains(name));
+        let file_options = &file_options;
         let (definition, mut foreign) = choose_definition(&source, &mut outline, file_options)?;
         let is_named_after_plain_list =
             choice::assign_plain_list(&mut outline, &file_options.reading, &definition.name()?);
@@ -256,7 +280,6 @@ impl ForeignFileAnalysis {
             foreign.add_shards_as_tenants(export);
         }
         let siblings = &file_options.columns.siblings;
-        let ambiguities = ambiguities_of_lists(&source, &outline, &header.collection, siblings);
         let (places, mut findings, total) =
             take_lists_of_collection(&mut outline, &header.collection, siblings, &mut doubts)?;
 
@@ -277,7 +300,15 @@ impl ForeignFileAnalysis {
             &mut foreign.notes,
             &mut doubts,
         );
-        columns.ambiguities.extend(ambiguities);
+        add_findings_of_document(
+            &mut columns,
+            &source,
+            &outline,
+            &header.collection,
+            siblings,
+        );
+        columns.ambiguities.extend(unread_arrays(&array_files));
+        columns.ambiguities.extend(outline.table_ambiguity.take());
         columns.has_vectors = findings.has_vectors || findings.columns.has_vectors(&mapping);
         findings.check_restorable_without_loss(&columns.advice)?;
         foreign.notes.extend(findings.derived_ids_note(&mapping));
@@ -397,7 +428,7 @@ impl ForeignFileAnalysis {
 }
 
 /// Returns the lists that hold the objects of `own`, what was found in them, and the number of objects including
-/// those of its `siblings`. Refuses a file with objects in places that would not be read.
+/// those of its `siblings`. Marks these lists as used. Refuses a file with objects in places that would not be read.
 fn take_lists_of_collection(
     outline: &mut DocumentStructure,
     own: &CollectionName,
@@ -414,18 +445,22 @@ fn take_lists_of_collection(
         .any(|it| it.findings.objects > 0 && is_proper(it));
 
     let mut total = 0;
-    for list in std::mem::take(&mut outline.lists) {
+    for list in &outline.lists {
         let count = list.place.count;
         let path = list.path.join(".");
-        match owner_of_list(&list, own, siblings) {
+        match owner_of_list(list, own, siblings) {
             ListOwner::ByClass if has_proper_list => {
                 elsewhere.push(format!("`{path}` ({})", counted(count, "object")))
             }
-            ListOwner::Sibling => total += count,
+            ListOwner::Sibling if count > 0 => {
+                total += count;
+                outline.members.mark_list_used(list.place.start);
+            }
             ListOwner::Collection | ListOwner::ByClass => {
                 total += count;
                 places.push(list.place);
-                findings.join(list.findings);
+                findings.join(list.findings.clone());
+                outline.members.mark_list_used(list.place.start);
             }
             ListOwner::Other(name) if count > 0 => doubts.push(format!(
                 "not restored: {} of collection `{name}`",
@@ -439,9 +474,10 @@ fn take_lists_of_collection(
                     "the file is a reply with `errors`, so objects may be missing".to_owned(),
                 );
                 outline.unknown.push(format!("`{path}`"));
+                outline.members.mark_list_used(list.place.start);
             }
             ListOwner::Unknown if count > 0 => outline.unknown.push(format!("`{path}`")),
-            ListOwner::Other(_) | ListOwner::Unknown => {}
+            ListOwner::Sibling | ListOwner::Other(_) | ListOwner::Unknown => {}
         }
     }
 
@@ -472,7 +508,8 @@ fn take_lists_of_collection(
         .with_hint("the objects of a document are a list with the name `objects`; `jq '{objects: .NAME}' FILE` takes them from another member"));
     }
 
-    elsewhere.append(&mut outline.skipped);
+    let skipped = outline.skipped.iter();
+    elsewhere.extend(skipped.map(|path| format!("`{}`", path.join("."))));
     if !elsewhere.is_empty() {
         doubts.push(format!("not restored: {}", join_first_few(&elsewhere)));
     }

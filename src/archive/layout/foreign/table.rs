@@ -6,8 +6,11 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 
+use super::columns::Ambiguity;
 use super::convert::Row;
+use super::hinted_files::ANY_FILE;
 use super::reading::{ForeignFileOptions, Reading};
+use super::table_ambiguity::{TableAmbiguityFinder, hint_to_keep_quotes};
 use crate::error::{Error, Kind, Result};
 use crate::format::values::cells::ValueOrigin;
 use crate::format::values::json::{MAX_COLUMNS, quoted, short_excerpt, too_many_columns_error};
@@ -36,7 +39,7 @@ pub(super) fn extension_without_compression(key: &str) -> String {
 }
 
 fn starts_with_csv_header(start: &[u8], reading: &Reading) -> bool {
-    let Ok(CsvReader { names, .. }) = CsvReader::open(start) else {
+    let Ok(CsvReader { names, .. }) = CsvReader::open(start, ANY_FILE) else {
         return false;
     };
     let is_property = |name: &String| {
@@ -153,6 +156,9 @@ pub(super) struct CsvReader<R> {
     /// The size of the row so far, with the empty rows before it.
     size: usize,
     is_first: bool,
+    /// The path of the file for hints, as a word for a shell.
+    file: String,
+    finder: TableAmbiguityFinder,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -167,8 +173,8 @@ enum CellParserState {
 }
 
 impl<R: Read> CsvReader<R> {
-    /// Starts to read a table: detects its separator and reads its header.
-    pub fn open(input: R) -> Result<Self> {
+    /// Starts to read a table: detects its separator and reads its header. Hints name the table as `file`.
+    pub fn open(input: R, file: &str) -> Result<Self> {
         let mut input = BufReader::with_capacity(64 << 10, input);
         let start = input
             .fill_buf()
@@ -193,6 +199,8 @@ impl<R: Read> CsvReader<R> {
             ends: Vec::new(),
             size: 0,
             is_first: true,
+            file: file.to_owned(),
+            finder: TableAmbiguityFinder::default(),
         };
         if table.read_non_empty_row()? {
             table.read_header_row()?;
@@ -201,7 +209,7 @@ impl<R: Read> CsvReader<R> {
     }
 
     fn read_header_row(&mut self) -> Result<()> {
-        let cells = self.cells()?;
+        let cells = split_cells(&self.bytes, &self.ends, self.row_line)?;
         let is_padded = cells.len() > 1 && cells[1..].iter().all(|cell| cell.starts_with(' '));
         let mut names = Vec::new();
         let mut seen = BTreeSet::new();
@@ -223,6 +231,7 @@ impl<R: Read> CsvReader<R> {
         }
         // Only a header with a single name may be a title.
         self.is_first = cells[1..].iter().all(|cell| cell.trim().is_empty());
+        self.finder = TableAmbiguityFinder::new(&cells, self.separator);
         self.names = names;
         self.is_padded = is_padded;
         self.header = self.row_line;
@@ -235,7 +244,7 @@ impl<R: Read> CsvReader<R> {
             return Ok(false);
         }
         let may_follow_title = std::mem::take(&mut self.is_first);
-        let cells = self.cells()?;
+        let cells = split_cells(&self.bytes, &self.ends, self.row_line)?;
         let header = self.header;
         let filled = cells
             .iter()
@@ -245,6 +254,7 @@ impl<R: Read> CsvReader<R> {
             return Err(not_a_header_error(header, &self.names[0])
                 .with_hint("remove the lines above the names of the columns"));
         }
+        self.finder.add_row(&cells, self.row_line);
         let count = cells.len();
         let wanted = self.names.len();
         row.fault = (count < wanted || filled > wanted).then(|| {
@@ -269,18 +279,9 @@ impl<R: Read> CsvReader<R> {
         Ok(true)
     }
 
-    fn cells(&self) -> Result<Vec<&str>> {
-        let starts = std::iter::once(&0).chain(&self.ends);
-        let cells = starts
-            .zip(&self.ends)
-            .map(|(start, end)| std::str::from_utf8(&self.bytes[*start..*end]));
-        cells.collect::<Result<_, _>>().map_err(|_| {
-            Error::new(
-                Kind::Incompatible,
-                format!("line {} is not UTF-8", self.row_line),
-            )
-            .with_hint("save the file as UTF-8; Excel calls that `CSV UTF-8`")
-        })
+    /// What the lines of the table leave open, once all rows are read.
+    pub fn ambiguity(&self) -> Option<Ambiguity> {
+        self.finder.ambiguity(&self.file)
     }
 
     fn read_non_empty_row(&mut self) -> Result<bool> {
@@ -326,7 +327,7 @@ impl<R: Read> CsvReader<R> {
             let Some(byte) = self.peek()? else {
                 self.ends.push(self.bytes.len());
                 return if place == CellParserState::Quoted {
-                    Err(unclosed_quote_error(opened))
+                    Err(self.unclosed_quote_error(opened))
                 } else {
                     Ok(false)
                 };
@@ -364,7 +365,7 @@ impl<R: Read> CsvReader<R> {
                     CellParserState::Closed
                 }
                 (CellParserState::AfterQuote | CellParserState::Closed, _) => {
-                    return Err(unclosed_quote_error(opened));
+                    return Err(self.unclosed_quote_error(opened));
                 }
                 _ => {
                     self.bytes.push(byte);
@@ -393,13 +394,29 @@ impl<R: Read> CsvReader<R> {
         })?;
         Ok(buffer.first().copied())
     }
+
+    fn unclosed_quote_error(&self, line: u64) -> Error {
+        let error = damaged(format!(
+            "a cell in line {line} starts with a quote and does not end with one; quotes within a quoted cell must be doubled"
+        ));
+        if self.separator == b'\t' {
+            error.with_hint(hint_to_keep_quotes(&self.file))
+        } else {
+            error
+        }
+    }
 }
 
-fn unclosed_quote_error(line: u64) -> Error {
-    let message = format!(
-        "a cell in line {line} starts with a quote and does not end with one; quotes within a quoted cell must be doubled"
-    );
-    damaged(message)
+/// Splits the `bytes` of the row in `line` at the `ends` of its cells.
+fn split_cells<'a>(bytes: &'a [u8], ends: &[usize], line: u64) -> Result<Vec<&'a str>> {
+    let starts = std::iter::once(&0).chain(ends);
+    let cells = starts
+        .zip(ends)
+        .map(|(start, end)| std::str::from_utf8(&bytes[*start..*end]));
+    cells.collect::<Result<_, _>>().map_err(|_| {
+        Error::new(Kind::Incompatible, format!("line {line} is not UTF-8"))
+            .with_hint("save the file as UTF-8; Excel calls that `CSV UTF-8`")
+    })
 }
 
 #[cfg(test)]
@@ -415,13 +432,49 @@ mod tests {
             ("'Hi' she said", Some(1)),
             ("a\n\n'b''", Some(3)),
         ] {
-            let text = text.replace('\'', "\"");
-            let read = CsvReader::open(text.as_bytes()).and_then(|mut table| {
-                while table.next(&mut Row::default())? {}
-                Ok(())
+            let message = read(text).err().map(|it| it.message().to_owned());
+            let expected = wrong_line.map(|line| {
+                format!("a cell in line {line} starts with a quote and does not end with one")
             });
-            let expected = wrong_line.map(|line| unclosed_quote_error(line).to_string());
-            assert_eq!(read.err().map(|it| it.to_string()), expected, "{text}");
+            let start = message.as_deref().and_then(|it| it.split(';').next());
+            assert_eq!(start, expected.as_deref(), "{text}");
+        }
+    }
+
+    /// Reads a table in which `'` stands for a quote, and returns what it leaves open.
+    fn read(text: &str) -> Result<Option<Ambiguity>> {
+        let text = text.replace('\'', "\"");
+        let mut table = CsvReader::open(text.as_bytes(), ANY_FILE)?;
+        while table.next(&mut Row::default())? {}
+        Ok(table.ambiguity())
+    }
+
+    #[test]
+    fn lines_with_two_readings_are_found() {
+        let quote = Some("a quote in line 2");
+        let header = Some("line 3 has the names");
+        for (text, expected) in [
+            ("a\tb\n1\t'x\n2\ty'\n", quote),
+            ("a\tb\r\n1\t'x\r\n\r\n2\ty'\r\n3\n", quote),
+            ("a\tb\tc\n'1\tx\tx\n2\ty'\ty\n", quote),
+            ("a\tb\n1\t'x\ny'\n", None),
+            ("a\tb\n1\t'x\n'\n", None),
+            // Another row shows that the table uses quoting.
+            ("a\tb\n1\t'x\n\ty'\n2\t'x\ny'\n", None),
+            ("a\tb\n1\t'x\n\ty'\n2\t'x\ty'\n", None),
+            ("a,b\n1,'x\n2,y'\n", None),
+            ("a,b\n1,2\nb,a\n", header),
+            ("\u{feff}'a','b'\r\n1,2\r\n\u{feff}'A','B'\r\n", header),
+            (",a,b\n0,1,2\n,a,b\n", header),
+            ("a\n1\na\n", header),
+            ("a,b\na,a\nb,c\na,\n", None),
+        ] {
+            let message = read(text).unwrap().map(|it| it.message);
+            let is_right = match (&message, expected) {
+                (Some(message), Some(start)) => message.starts_with(start),
+                (message, expected) => message.is_none() && expected.is_none(),
+            };
+            assert!(is_right, "{text}: {message:?}");
         }
     }
 
