@@ -20,6 +20,8 @@ pub struct Request<'a> {
     pub environment: &'a Environment,
     /// What the command does to the server.
     pub purpose: Purpose,
+    /// True if a variable may name another server than `--profile` or `--env-file`.
+    pub allows_two_addresses: bool,
     /// The job that the run continues, if any.
     pub job: Option<&'a OfJob>,
 }

@@ -5,7 +5,7 @@ use super::profile::{self, Profile};
 use super::request::{ChosenProfile, Request};
 use super::sources::SettingSources;
 use super::weaviate_cli::{self, WeaviateCliSettings};
-use super::{Origin, Purpose, Settings, Sourced, places};
+use super::{Origin, Settings, Sourced, places};
 use crate::cli::flags::{Environment, env_file};
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::error::{Error, Kind, Result};
@@ -17,7 +17,7 @@ pub(crate) const DEFAULT_PROFILE: &str = "default";
 pub fn resolve(request: Request<'_>) -> Result<Settings> {
     let chosen = choose_profile(&request)?;
     let given = url_from_flag_or_environment(&request)?;
-    if request.purpose == Purpose::Destroy
+    if !request.allows_two_addresses
         && let Some(url) = &given
     {
         refuse_ambiguous_server(&request, url, chosen.as_ref())?;
@@ -71,8 +71,7 @@ fn refuse_ignored_env_file_server(environment: &Environment, settings: &Settings
     Err(usage_error_nothing_changed(message).with_hint(hint))
 }
 
-/// Refuses to delete or overwrite data at an address from the environment if the command names a profile or a file with
-/// another address.
+/// Refuses an address from the environment if the command names a profile or a file with another address.
 fn refuse_ambiguous_server(
     request: &Request<'_>,
     url: &Sourced<Address>,

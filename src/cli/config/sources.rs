@@ -400,12 +400,17 @@ impl<'a> SettingSources<'a> {
             warnings.push("the server's certificate is not verified; others on the network may read the key and the data".to_owned());
         }
         warnings.extend(self.unused_variables_warning());
-        if let Some(path) = self.request.environment.get(env_file::OVERRIDDEN) {
+        // A variable replaces a named server only in the commands that are meant to work so.
+        let is_of_variable = matches!(self.url.origin, Origin::Environment(_));
+        if let Some(path) = self.request.environment.get(env_file::OVERRIDDEN)
+            && !is_of_variable
+        {
             warnings.push(format!("the address and the key in `{path}` are not used, because the environment names another server"));
         }
         // Only for a requested profile: the default one may belong to another server.
         if let Some(chosen) = &self.chosen
             && !self.trusts_profile
+            && !is_of_variable
             && chosen.name.origin != Origin::Default
         {
             warnings.push(format!(

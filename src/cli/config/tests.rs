@@ -32,11 +32,19 @@ impl Home {
         variables: &[(&str, &str)],
         purpose: Purpose,
     ) -> Result<Settings> {
+        self.resolve_command(&format!("config show {flags}"), variables, purpose)
+    }
+
+    fn resolve_command(
+        &self,
+        words: &str,
+        variables: &[(&str, &str)],
+        purpose: Purpose,
+    ) -> Result<Settings> {
         let home = self.0.path().to_str().unwrap();
         let environment = Environment::of(variables.iter().copied().chain([("HOME", home)]));
-        let words = ["elysiactl", "health"]
-            .into_iter()
-            .chain(flags.split_whitespace())
+        let words = std::iter::once("elysiactl")
+            .chain(words.split_whitespace())
             .map(OsString::from);
         let globals = CommandLine::parse(words, &environment).unwrap().globals;
         resolve(Request {
@@ -44,6 +52,7 @@ impl Home {
             variables: &globals.variables,
             environment: &environment,
             purpose,
+            allows_two_addresses: globals.allows_two_addresses,
             job: None,
         })
     }
@@ -104,6 +113,38 @@ fn flag_beats_environment_beats_profile_beats_default() {
         ("", &[][..], pair("http://localhost:8080", "default")),
     ] {
         assert_eq!(url_of(&home.read(flags, variables)), expected, "{flags}");
+    }
+}
+
+#[test]
+fn a_variable_replaces_the_server_of_a_named_profile_only_in_a_drill_and_in_config_show() {
+    let home = Home::new(
+        &format!("{PROD}[profile.default]\nurl = \"http://d:1\"\n"),
+        None,
+    );
+    for variable in ["ELYSIACTL_URL", "WEAVIATE_URL", "WCD_URL"] {
+        let staging = [(variable, "http://staging:8080")];
+        let resolve = |words: &str| home.resolve_command(words, &staging, Purpose::Read);
+        for words in [
+            "col backup A",
+            "col restore f",
+            "col ls",
+            "status",
+            "health",
+        ] {
+            let error = resolve(&format!("{words} -P prod")).unwrap_err();
+            assert!(error.message().contains("names another server"), "{words}");
+        }
+        for words in [
+            "backups drill -P prod",
+            "config show -P prod",
+            "col backup A",
+        ] {
+            let settings = resolve(words).unwrap();
+            assert_eq!(settings.url.value, "http://staging:8080");
+            assert!(settings.warnings.is_empty(), "{words}");
+        }
+        assert!(resolve("col backup A -P prod --url http://staging:8080").is_ok());
     }
 }
 

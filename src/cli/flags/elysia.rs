@@ -33,6 +33,8 @@ pub(super) fn translate_elysia_variables(variables: &mut BTreeMap<String, String
             _ => format!("{scheme}://{host}"),
         }
     });
+    // An empty address means this machine here, and is no mistake.
+    variables.remove(ELYSIA_URL_VARIABLE);
     variables.extend(
         whole
             .map(|it| (ELYSIA_URL_VARIABLE.to_owned(), it))

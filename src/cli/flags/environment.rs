@@ -203,12 +203,9 @@ impl Environment {
         Ok(text)
     }
 
-    /// The names of the variables that are set.
+    /// The names of the variables that are set, also to the empty text.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        self.variables
-            .keys()
-            .map(String::as_str)
-            .filter(|name| self.get(name).is_some())
+        self.variables.keys().map(String::as_str)
     }
 
     /// True if `name` is set to the empty text, which [`Environment::get`] does not show.

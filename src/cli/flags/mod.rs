@@ -13,7 +13,6 @@ pub mod compare;
 pub mod copy;
 pub mod draft;
 mod elysia;
-mod empty_variables;
 pub mod env_file;
 mod environment;
 #[cfg(test)]
@@ -24,6 +23,7 @@ mod help;
 pub mod job;
 pub mod job_commands;
 pub mod keys;
+pub(super) mod limits;
 pub mod machines;
 pub mod pages;
 pub mod receiver;
@@ -80,6 +80,10 @@ pub struct CommandLine {
     pub(crate) globals: GlobalConnectionFlags,
     pub(crate) output: OutputArgs,
     pub(crate) matches: ArgMatches,
+    /// The parsed words, without those that variables have added.
+    pub(crate) words: Vec<OsString>,
+    /// The clap definition of the chosen command, with the global flags.
+    definition: clap::Command,
 }
 
 /// The flags about the server and the state directory, with their origins.
@@ -88,6 +92,9 @@ pub(crate) struct GlobalConnectionFlags {
     pub connection: ConnectionArgs,
     /// The variable of each flag that was set by the environment, by the flag's name (`api-key-file`).
     pub variables: BTreeMap<String, String>,
+    /// True if a variable may name another server than `--profile` or `--env-file`. A drill takes only the archives from
+    /// those settings, and `config show` explains them.
+    pub allows_two_addresses: bool,
 }
 
 impl CommandLine {
@@ -99,8 +106,6 @@ impl CommandLine {
         let words = Vec::from_iter(words);
         let layered = environment::parse_with_environment(&command(), words.clone(), environment)
             .map_err(|refusal| with_guessed_hint(refusal, &words, environment))?;
-        empty_variables::refuse_empty_limits(&layered.program, &layered.matches, environment)
-            .map_err(Refusal::Usage)?;
         let mut cli = Cli::from_arg_matches(&layered.matches)
             .map_err(|error| refusal_from_clap_error(&error))?;
         match &mut cli.command {
@@ -114,11 +119,20 @@ impl CommandLine {
                 .map_err(Refusal::Usage)?,
             _ => {}
         }
+        let allows_two_addresses = matches!(
+            cli.command,
+            Command::Backups(backups::BackupsCommand::Drill(_))
+                | Command::Config(setup::ConfigCommand::Show)
+        );
+        let (definition, _) = environment::innermost_subcommand(&layered.program, &layered.matches);
         Ok(CommandLine {
+            definition: definition.clone(),
+            words,
             command: cli.command,
             globals: GlobalConnectionFlags {
                 connection: cli.connection,
                 variables: layered.variables,
+                allows_two_addresses,
             },
             output: cli.output,
             matches: layered.matches,
@@ -128,13 +142,24 @@ impl CommandLine {
     /// The raw values of a flag that was typed or set by its variable; `id` is the name of its struct field
     /// (`max_memory`). A job records these values, because the parsed structs cannot tell them from a default.
     pub fn given_flag_values(&self, id: &str) -> Option<Vec<OsString>> {
+        let matches = self.innermost_matches();
+        let values = matches.try_get_raw(id).ok()??;
+        let is_given = matches.value_source(id) == Some(ValueSource::CommandLine);
+        is_given.then(|| values.map(OsString::from).collect())
+    }
+
+    fn innermost_matches(&self) -> &ArgMatches {
         let mut matches = &self.matches;
         while let Some((_, below)) = matches.subcommand() {
             matches = below;
         }
-        let values = matches.try_get_raw(id).ok()??;
-        let is_given = matches.value_source(id) == Some(ValueSource::CommandLine);
-        is_given.then(|| values.map(OsString::from).collect())
+        matches
+    }
+
+    /// The name of the command, such as `col backup`.
+    fn path(&self) -> String {
+        let below = std::iter::successors(self.matches.subcommand(), |(_, it)| it.subcommand());
+        Vec::from_iter(below.map(|(name, _)| name)).join(" ")
     }
 }
 
@@ -350,3 +375,5 @@ fn command_path_of_error(error: &clap::Error) -> String {
 mod tests;
 #[cfg(test)]
 mod tests_of_flags;
+#[cfg(test)]
+mod tests_of_limits;

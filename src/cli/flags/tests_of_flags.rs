@@ -12,7 +12,7 @@ use super::tests::{error_of, typed, typed_with};
 use super::*;
 
 /// The commands without commands below them, with their words.
-fn leaves() -> Vec<(String, clap::Command)> {
+pub(super) fn leaves() -> Vec<(String, clap::Command)> {
     let mut program = command();
     program.build();
     let mut open = vec![(String::new(), &program)];
@@ -67,7 +67,7 @@ fn every_flag_is_used_by_the_program() {
 }
 
 /// The shortest valid line of a command that changes something.
-fn line_of(path: &str) -> String {
+pub(super) fn line_of(path: &str) -> String {
     let rest = match path {
         "col copy" | "col diff" => "A B",
         "col check" => "A --repair",

@@ -331,6 +331,7 @@ pub(super) fn resolve_settings(
         variables: &globals.variables,
         environment,
         purpose,
+        allows_two_addresses: globals.allows_two_addresses,
         job,
     })
 }

@@ -38,8 +38,8 @@ pub(super) struct ProfileAdditions {
     pub is_output_implied: bool,
     /// True if the table chooses the collections of a backup, because the user has typed no name.
     pub are_names_implied: bool,
-    /// True if a backup includes roles and users where it can read them, because nothing says whether it should.
-    pub is_access_implied: bool,
+    /// True if the table has `with_access = false`, so that no backup implies roles and users.
+    pub declines_access: bool,
     /// The address of the server whose backups the table describes.
     pub server: Option<String>,
     pub periods: KeptPeriods,
@@ -138,6 +138,14 @@ impl ProfileAdditions {
             if draft.is_flag_set("from") {
                 return Ok(());
             }
+            let mut variables = env_file::ADDRESSES.iter();
+            if let Some(variable) = variables.find(|it| environment.get(it).is_some())
+                && draft.is_flag_set("profile")
+                && !draft.is_on_command_line("url")
+            {
+                let hint = format!("unset `{variable}` to use the server of the profile");
+                return Err(Error::new(Kind::Usage, why).with_hint(hint));
+            }
             return Err(Error::new(Kind::Usage, why).with_hint(if path == STATUS_COMMAND {
                 "pass the --profile of that server, or --from with the destination of its archives"
             } else {
@@ -194,6 +202,7 @@ impl ProfileAdditions {
         let is_whole = !PARTIAL_BACKUP_FLAGS
             .split(' ')
             .any(|flag| draft.is_flag_set(flag));
+        self.declines_access = table.text("with_access").is_some() && !table.is_on("with_access");
         add_inactive_tenant_flags(draft, table);
         add_flags_from_table(
             draft,
@@ -211,8 +220,6 @@ impl ProfileAdditions {
             }
             if is_whole {
                 add_flags_from_table(draft, table, "with_access");
-                self.is_access_implied = table.text("with_access").is_none()
-                    && draft.typed_or_environment_value("with-access").is_none();
             }
             if is_whole && self.table.is_some() {
                 add_flags_from_table(draft, table, "metrics_file");

@@ -16,15 +16,18 @@ mod connect_job;
 mod cron;
 mod drill;
 mod ends;
+mod exclusions;
 mod from_profile;
 mod init;
 mod jobs;
 mod keys;
 mod leftovers;
+mod limits;
 mod local_job;
 mod manual;
 mod meant_job;
 mod monitor;
+mod ping_audience;
 mod pipes;
 mod replicas;
 mod request;
@@ -56,6 +59,7 @@ use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::job::{ResumeArgs, TuningArgs};
 use crate::cli::flags::job_commands::JobsCommand;
 use crate::cli::flags::keys::KeyCommand;
+use crate::cli::flags::limits::UnreadableLimit;
 use crate::cli::flags::setup::ConfigCommand;
 use crate::cli::flags::{self, Command, CommandLine, Environment, Refusal, env_file, suggestions};
 use crate::cli::listeners::Ending;
@@ -113,7 +117,14 @@ pub fn run() -> ExitCode {
         Err(error) => Err(Refusal::Usage(error)),
     };
     let mut place = JobStateLocation::default();
+    let mut unreadable = Vec::new();
     let recalled = parsed.and_then(|line| {
+        unreadable =
+            limits::unreadable_limits_of_command(&words, &line, &environment, &from_profile);
+        if unreadable.iter().any(|it| it.stops) {
+            // The command is refused once its hooks and its monitor can hear of that.
+            return Ok((line, ResumedJobSettings::default()));
+        }
         place = JobStateLocation::open(&line, &environment).map_err(Refusal::Usage)?;
         if local_job::goes_without_checkpoint(&line, &environment, &place) {
             place.leave_checkpoint();
@@ -123,7 +134,21 @@ pub fn run() -> ExitCode {
     });
     let code = match recalled {
         Ok((line, resumed)) => {
-            run_command_line(line, environment, from_profile, resumed, place.clone())
+            if let Some(effect) = resumed.effect {
+                unreadable.extend(limits::unreadable_limits_of_resume(
+                    &line,
+                    &environment,
+                    effect,
+                ));
+            }
+            run_command_line(
+                line,
+                environment,
+                from_profile,
+                resumed,
+                place.clone(),
+                unreadable,
+            )
         }
         Err(Refusal::Text { text, code }) => print_text(&text, code),
         Err(Refusal::Usage(error)) => {
@@ -159,6 +184,7 @@ fn run_command_line(
     from_profile: ProfileAdditions,
     resumed: ResumedJobSettings,
     place: JobStateLocation,
+    unreadable_limits: Vec<UnreadableLimit>,
 ) -> ExitCode {
     let settings = line.output.settings(line.command.is_dry_run());
     let color = settings.color;
@@ -175,8 +201,12 @@ fn run_command_line(
 
     let state_dir = place.path(&line, &environment).ok();
     same_command::set_printed_command_locations(&line, &environment, &place);
-    print_opening_warnings(&screen, &line, &environment, &from_profile, &resumed);
-    let has_left_checkpoint = line.command.checkpoint_location().is_some() && place.0.is_none();
+    // An unreadable limit has a message of its own.
+    let unreported = environment.without(|name| unreadable_limits.iter().any(|it| it.name == name));
+    print_opening_warnings(&screen, &line, &unreported, &from_profile, &resumed);
+    let is_refused = unreadable_limits.iter().any(|it| it.stops);
+    let has_left_checkpoint =
+        line.command.checkpoint_location().is_some() && place.0.is_none() && !is_refused;
     if has_left_checkpoint && matches!(line.command, Command::Col(_)) {
         screen.note(local_job::NOTE);
     }
@@ -188,11 +218,17 @@ fn run_command_line(
         _ => Default::default(),
     };
 
-    let monitor =
-        match OutcomeNotifier::start(&line.command, hooks, &resumed, state_dir, &mut screen) {
-            Ok(monitor) => monitor,
-            Err(error) => return screen.end(&Ending::of(&error)),
-        };
+    let monitor = match OutcomeNotifier::start(
+        &line,
+        &environment,
+        hooks,
+        &resumed,
+        state_dir,
+        &mut screen,
+    ) {
+        Ok(monitor) => monitor,
+        Err(error) => return screen.end(&Ending::of(&error)),
+    };
     let screen = Arc::new(screen);
 
     let runtime = match engine::threads() {
@@ -211,6 +247,7 @@ fn run_command_line(
         screen: screen.clone(),
         resumed,
         place,
+        unreadable_limits,
     };
 
     let ticks = screen.clone().start_periodic_refresh();
@@ -312,6 +349,7 @@ pub(super) struct CommandContext {
     screen: Arc<Screen>,
     resumed: ResumedJobSettings,
     place: JobStateLocation,
+    unreadable_limits: Vec<UnreadableLimit>,
 }
 
 /// How long a command without `--grace` may take to finish after a signal.
@@ -381,6 +419,7 @@ impl CommandContext {
     }
 
     async fn execute_command(&self) -> Result<CommandOutcome> {
+        self.refuse_unreadable_limits()?;
         // `config init` tries the keys together with everything else, and `jobs cancel` opens no archive.
         if !matches!(
             self.line.command,

@@ -144,6 +144,7 @@ impl CommandContext {
         if self.line.command.takes_node_urls() {
             ends.add_nodes_of_profiles(&mut request.limits);
         }
+        self.forbid_pruning_if_limit_unreadable(request);
         let surroundings = RecordedInvocation::of(&self.line, &self.environment, &self.resumed)
             .retain_settings_trusted_at(&self.place);
         request.caller = serde_json::to_value(surroundings).map_err(|cause| {
@@ -201,7 +202,9 @@ impl CommandContext {
             let members = serde_json::json!({"shares": shares, "missing": missing});
             self.screen.data_of("shares", String::new, members)?;
         }
-        Ok(outcomes.into())
+        let mut done = CommandOutcome::from(outcomes);
+        self.report_unreadable_limit(request, &mut done);
+        Ok(done)
     }
 
     /// Adds to the summary a collection that needs no new job, because the earlier `job` has restored it.

@@ -37,7 +37,7 @@ pub use copy::{BlockWrites, CopyOptions};
 pub(crate) use drill::{DrillOptions, DrillSettings};
 pub use limits::Limits;
 pub(crate) use partition::{Partition, Task};
-pub(crate) use restore::RestoreAllRequest;
+pub(crate) use restore::{OmittedAccess, RestoreAllRequest};
 pub use restore::{RestoreOptions, Retry};
 
 const VERSION: u32 = 1;
@@ -77,6 +77,9 @@ pub struct Request {
     /// Set if roles and users are backed up, restored or copied, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) access: Option<AccessOptions>,
+    /// Set if a restore of a whole server leaves saved roles and users out, and is incomplete unless the target has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) omitted_access: Option<OmittedAccess>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<Partition>,
     /// True if the user has confirmed every deletion in advance.
@@ -87,6 +90,9 @@ pub struct Request {
     /// The parts of the request that failed before the job started, such as an unreadable archive. Every attempt of the
     /// request ends with these errors.
     pub(crate) left_out: Vec<LeftOut>,
+    /// Says which limit of a backup could not be read. Such a backup deletes no archive, in any attempt of this request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unreadable_limit: Option<String>,
     /// What the calling program needs for a resume, such as its hooks.
     pub(crate) caller: Value,
     has_ids: bool,
@@ -321,10 +327,12 @@ impl Request {
             selector: None,
             has_typed_names: false,
             access: None,
+            omitted_access: None,
             partition: None,
             is_forced: false,
             names_no_job: false,
             left_out: Vec::new(),
+            unreadable_limit: None,
             caller: Value::Null,
             has_ids: false,
             own_ids: Vec::new(),
@@ -356,9 +364,11 @@ impl Request {
         let request = Request {
             selector: self.selector.clone(),
             access: self.access.clone(),
+            omitted_access: self.omitted_access.clone(),
             partition: self.partition.clone(),
             is_forced: self.is_forced,
             left_out: self.left_out.clone(),
+            unreadable_limit: self.unreadable_limit.clone(),
             caller: self.caller.clone(),
             has_ids: !ids.is_empty(),
             own_ids: ids.iter().filter_map(|(place, _)| *place).collect(),
