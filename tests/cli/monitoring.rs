@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_definition};
 use serde_json::Value;
 use support::program::schema::{check_line, schema};
-use support::program::{Ended, Exit, World, start};
+use support::program::{Ended, Exit, Moment, World, start};
 
 const PAGES: &str = "/v1/objects?class=Article";
 
@@ -421,6 +421,65 @@ fn a_ping_tells_the_start_and_the_result() {
     assert_eq!(*paths.lock().unwrap(), expected);
     let refused = run_with(&world, "col backup Article", "--ping-url", "s3cret").exits(Exit::Usage);
     assert!(!refused.stderr.contains("s3cret"), "{refused:#?}");
+}
+
+#[test]
+fn a_stored_address_hears_only_of_whole_backups() {
+    let world = World::with_objects(3);
+    let (address, paths) = service("OK");
+    let profile = format!("[profile.p.hooks]\nping_url = \"http://{address}/p\"\n");
+    std::fs::create_dir_all(world.at("config/elysiactl")).unwrap();
+    std::fs::write(world.at("config/elysiactl/config.toml"), profile).unwrap();
+    let variable = format!("ELYSIACTL_PING_URL=http://{address}/file");
+    std::fs::write(world.at("env"), variable).unwrap();
+
+    for (flag, name) in [("-P p", "p"), ("--env-file env", "file")] {
+        for words in [
+            "col backup Article".to_owned(),
+            "col backup Article --schema-only -o schemas".to_owned(),
+            format!("col restore --latest Article --name New_{name}"),
+            "backups drill --same-cluster".to_owned(),
+        ] {
+            world.run(&format!("{words} {flag}")).succeeds();
+        }
+    }
+    let expected = ["/p/start", "/p", "/file/start", "/file"];
+    assert_eq!(*paths.lock().unwrap(), expected);
+}
+
+#[test]
+fn a_resumed_job_pings_as_what_it_is() {
+    let world = World::with_objects(30).over_rest();
+    let (address, paths) = service("OK");
+    for (name, flags) in [("part", "--skip-vectors"), ("whole", "")] {
+        let words = format!("col backup Article --batch-size 10 {flags}");
+        world.run_killed(&words, 3, ("GET", PAGES), Moment::Before);
+        let mut resume = world.command(&format!("jobs resume {}", world.unfinished().unwrap()));
+        resume.env("ELYSIACTL_PING_URL", format!("http://{address}/{name}"));
+        start(resume).wait().succeeds();
+    }
+    assert_eq!(*paths.lock().unwrap(), ["/whole/start", "/whole"]);
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_end_of_a_partitioned_job_pings_only_for_a_backup() {
+    let world = World::with_objects(30);
+    let (address, paths) = service("OK");
+    let restore = "col restore --latest Article --name New";
+    for (id, words) in [("backup", "col backup Article"), ("restore", restore)] {
+        let place = format!("--run-id {id} --checkpoint jobs");
+        world
+            .run(&format!("{words} --partition 0/2 {place}"))
+            .succeeds();
+        let mut finish = world.command(&format!("jobs finish {place}"));
+        finish.env("ELYSIACTL_PING_URL", format!("http://{address}/{id}"));
+        start(finish).wait().exits(Exit::Exhausted);
+        world
+            .run(&format!("{words} --partition 1/2 {place}"))
+            .succeeds();
+    }
+    assert_eq!(*paths.lock().unwrap(), ["/backup/fail"]);
 }
 
 #[test]

@@ -23,6 +23,9 @@ const DIFY_ADDRESS_VARIABLE: &str = "WEAVIATE_ENDPOINT";
 pub const OVERRIDDEN: &str = "ELYSIACTL_ENV_FILE_OVERRIDDEN";
 /// The variable that gives the restarted program the absolute path of the env file, which a job records.
 pub(crate) const USED_PATH_VARIABLE: &str = "ELYSIACTL_ENV_FILE_USED";
+/// The variable that tells the restarted program which variables have the value of the env file, separated by spaces. The
+/// file is not read again, because it may be a pipe.
+const NAMES_VARIABLE: &str = "ELYSIACTL_ENV_FILE_NAMES";
 /// The variable that tells the restarted program that the env file names a server in a variable that elysiactl does not
 /// use. Its value is that variable's name, then the valid REST and gRPC addresses, separated by spaces.
 pub(crate) const IGNORED_SERVER_VARIABLE: &str = "ELYSIACTL_ENV_FILE_UNFOLLOWED";
@@ -85,6 +88,10 @@ pub(crate) fn restart_with_env_file(
     );
 
     let is_new = |name: &str| std::env::var_os(name).is_none_or(|value| value.is_empty());
+    let is_in_force =
+        |(name, value): &&(String, String)| environment.get(name).is_none_or(|it| it == value);
+    let in_force = variables.iter().filter(is_in_force);
+    let names = Vec::from_iter(in_force.map(|(name, _)| name.as_str())).join(" ");
     let mut words = words.into_iter();
     let doing = || "cannot start elysiactl again with the variables of --env-file".to_owned();
     let program = std::env::current_exe().doing(doing)?;
@@ -94,6 +101,7 @@ pub(crate) fn restart_with_env_file(
         .env_remove(ENV_FILE_VARIABLE)
         .env(USED_PATH_VARIABLE, std::path::absolute(&path).doing(doing)?)
         .envs(variables.into_iter().filter(|(name, _)| is_new(name)))
+        .env(NAMES_VARIABLE, names)
         .envs(variable)
         .exec();
     Err(failed).doing(doing)
@@ -103,13 +111,11 @@ pub(crate) fn restart_with_env_file(
 /// gives it the same value.
 pub(crate) fn variable_from_shell<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
     let value = environment.get(name)?;
-    let text = environment
-        .get(USED_PATH_VARIABLE)
-        .and_then(|path| environment.read_settings_file(path.as_ref()).ok());
-    let in_file = text.and_then(|text| parse(&text).ok()).unwrap_or_default();
-    let is_in_file = in_file
-        .iter()
-        .any(|(variable, text)| variable == name && text == value);
+    // A hook inherits the names without the path, and may set its own values.
+    let is_in_file = environment.get(USED_PATH_VARIABLE).is_some()
+        && environment
+            .get(NAMES_VARIABLE)
+            .is_some_and(|names| names.split(' ').any(|it| it == name));
     (!is_in_file).then_some(value)
 }
 

@@ -16,9 +16,12 @@ use crate::cli::flags::backups::destination;
 use crate::cli::flags::collections::ColCommand;
 use crate::cli::flags::job::TuningArgs;
 use crate::cli::flags::job_commands::JobsCommand;
+use crate::cli::flags::limits::Effect;
 use crate::cli::flags::restore::is_latest;
 use crate::cli::flags::{Command, CommandLine, Environment, Refusal, env_file};
 use crate::cli::run::checkpoint::JobStateLocation;
+use crate::cli::run::ping_audience::MonitoredJob;
+use crate::commands::request::{Access, Work};
 use crate::commands::{JobOrRun, RecordedCommand};
 use crate::error::Result;
 use crate::journal::StateDir;
@@ -70,7 +73,24 @@ pub(super) struct ResumedJobSettings {
     pub selection: Option<String>,
     /// True if several jobs may run at the same time.
     pub is_parallel: bool,
+    /// The most that the job can change, if this command continues it.
+    pub effect: Option<Effect>,
+    monitored_as: Option<MonitoredJob>,
     pub warnings: Vec<String>,
+}
+
+impl ResumedJobSettings {
+    /// What the job of `command` is to a monitor. A resumed job counts as what it is.
+    pub fn monitored_job(&self, command: &Command) -> MonitoredJob {
+        self.monitored_as
+            .unwrap_or_else(|| MonitoredJob::of_command(command))
+    }
+
+    /// True if a flag or a variable of the command `line` gives an address that hears of its job.
+    fn has_given_ping(&self, line: &CommandLine, environment: &Environment) -> bool {
+        let job = self.monitored_job(&line.command);
+        job.ping_address(line, environment, None).is_some()
+    }
 }
 
 impl RecordedInvocation {
@@ -124,7 +144,7 @@ impl RecordedInvocation {
                 .get(env_file::USED_PATH_VARIABLE)
                 .map(PathBuf::from),
             config_home: config.and_then(|file| Some(file.parent()?.parent()?.to_owned())),
-            has_ping: resumed.has_ping || line.given_flag_values(PING_FLAG).is_some(),
+            has_ping: resumed.has_ping || resumed.has_given_ping(line, environment),
             selection: restore_selection_hash(line).or(resumed.selection.clone()),
         }
     }
@@ -162,6 +182,8 @@ pub(super) fn apply_recorded_flags_and_environment(
     };
 
     let mut resumed = ResumedJobSettings {
+        effect: is_resume.then(|| effect_of_job(&recorded)),
+        monitored_as: Some(MonitoredJob::of_work(&recorded.request.work)),
         profile: recorded.main.reached.and_then(|reached| reached.profile),
         is_parallel: recorded.request.limits.parallel_collections.get() > 1,
         ..ResumedJobSettings::default()
@@ -259,7 +281,7 @@ pub(super) fn apply_recorded_flags_and_environment(
         found.directory
     };
     resumed.has_ping = found.has_ping;
-    if is_resume && found.has_ping && line.given_flag_values(PING_FLAG).is_none() {
+    if is_resume && found.has_ping && !resumed.has_given_ping(&line, environment) {
         resumed.warnings.push(format!(
             "job {id} was started with --ping-url, whose address is not stored; pass it again, or no ping is sent"
         ));
@@ -270,6 +292,16 @@ pub(super) fn apply_recorded_flags_and_environment(
         .command
         .set_resume_without_names(line.command.resume_without_names());
     Ok((completed, resumed))
+}
+
+fn effect_of_job(recorded: &RecordedCommand) -> Effect {
+    match &recorded.request.work {
+        Work::Backup(all) => Effect::Saves {
+            prunes: all.iter().any(|it| it.retention_policy().is_some()),
+        },
+        _ if recorded.needs.main == Access::Destroy => Effect::Destroys,
+        _ => Effect::Adds,
+    }
 }
 
 fn flag_name_from_id(id: &str) -> String {

@@ -14,9 +14,9 @@ use super::signals;
 use super::surroundings::ResumedJobSettings;
 use crate::cli::config::HookSettings;
 use crate::cli::exit::ExitCode;
-use crate::cli::flags::Command;
 use crate::cli::flags::job::MonitoringArgs;
 use crate::cli::flags::job_commands::JobsCommand;
+use crate::cli::flags::{Command, CommandLine, Environment};
 use crate::cli::listeners::{Metrics, ProgressFile};
 use crate::cli::output::Clock;
 use crate::cli::screen::Screen;
@@ -46,12 +46,14 @@ impl OutcomeNotifier {
     /// Starts the metrics, the progress file and the ping, and prepares the hooks, as the flags and the profile ask.
     /// Does nothing for a dry run, or for a command that runs no job.
     pub(super) fn start(
-        command: &Command,
+        line: &CommandLine,
+        environment: &Environment,
         of_profile: HookSettings,
         resumed: &ResumedJobSettings,
         state_dir: Option<PathBuf>,
         screen: &mut Screen,
     ) -> Result<OutcomeNotifier> {
+        let command = &line.command;
         let Some(args) = &command.monitoring() else {
             return Ok(OutcomeNotifier::default());
         };
@@ -62,7 +64,13 @@ impl OutcomeNotifier {
             screen.attach(ProgressFile::start(jobs, Clock::system()));
         }
 
-        let settings = hook_settings(args, of_profile);
+        let job = resumed.monitored_job(command);
+        let settings = HookSettings {
+            on_success: args.on_success.clone().or(of_profile.on_success),
+            on_failure: args.on_failure.clone().or(of_profile.on_failure),
+            timeout: args.hook_timeout.or(of_profile.timeout),
+            ping_url: job.ping_address(line, environment, of_profile.ping_url),
+        };
         let time_limit = settings.timeout.unwrap_or(DEFAULT_HOOK_TIMEOUT);
         let hook = |command: Option<String>| {
             let command = command.map(|command| Hook::parse(&command, time_limit));
@@ -167,14 +175,4 @@ fn attach_requested_metrics(args: &MonitoringArgs, screen: &mut Screen) {
         screen.note(&format!("metrics: http://{address}/metrics"));
     }
     screen.attach_metrics(metrics);
-}
-
-/// The settings for hooks and pings, in which flags take precedence over the profile.
-fn hook_settings(args: &MonitoringArgs, profile: HookSettings) -> HookSettings {
-    HookSettings {
-        on_success: args.on_success.clone().or(profile.on_success),
-        on_failure: args.on_failure.clone().or(profile.on_failure),
-        timeout: args.hook_timeout.or(profile.timeout),
-        ping_url: args.ping_url.clone().or(profile.ping_url),
-    }
 }
