@@ -48,6 +48,12 @@ pub(crate) struct CatalogArchive {
     pub traits: Vec<String>,
     /// True if somebody has accepted the loss of the objects that only this archive still holds.
     pub is_accepted: bool,
+    /// True if somebody has accepted the loss of this archive or of a later one of the same source.
+    pub is_released: bool,
+    /// True if a prune has kept the archive only as a last copy, so that it shows no loss of objects.
+    pub is_spared: bool,
+    /// The hashes of the names of the archive's named vectors, if it has vectors and shows them.
+    pub vectors: Option<BTreeSet<String>>,
     /// True if the last verification of the archive was successful.
     pub is_verified: bool,
     /// The tenants of an archive that has no summary. Those of other archives are unknown here, and are read only when a
@@ -75,6 +81,9 @@ impl CatalogArchive {
             condition,
             traits: Vec::new(),
             is_accepted: false,
+            is_released: false,
+            is_spared: false,
+            vectors: None,
             is_verified: false,
             tenants: Arc::default(),
             summary: None,

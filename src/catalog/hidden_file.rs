@@ -18,7 +18,16 @@ use crate::storage::small_file::{read_bytes, to_bytes};
 /// Says that somebody has accepted the loss of the objects that only this archive still holds.
 pub(crate) const ACCEPTED: HiddenFile = HiddenFile { suffix: "accepted" };
 
-/// Marks an archive as a repetition: its backup run had already made an archive of the same collection.
+/// Says that somebody has accepted the loss of this archive or of a later one of the same source. The archive is then
+/// not kept as the last one of its source, or as the last one with a vector.
+pub(crate) const RELEASED: HiddenFile = HiddenFile { suffix: "released" };
+
+/// Says that a prune has kept the archive only as the last copy of a source, a vector, or roles and users. Later
+/// archives are not compared with it, because it may be far older than the policy allows.
+pub(crate) const SPARED: HiddenFile = HiddenFile { suffix: "spared" };
+
+/// Marks an archive as a repetition: its backup run, or a failed backup just before it, had already made an archive of
+/// the same collection.
 pub(crate) const REPEATED: HiddenFile = HiddenFile { suffix: "repeated" };
 
 /// Describes a large archive to a listing, so that it need not be opened. `inventory/description.rs` defines

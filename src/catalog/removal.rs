@@ -15,7 +15,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::awaited::AWAITED;
 use super::deletion_mark::{DELETED, DELETION_TIMEOUT, DeletionMark, archive_exists};
 use super::hidden_file::{
-    ACCEPTED, ENCRYPTED_ENDING, REJECTS, REPEATED, REPORT, REPORT_PAGE, SUMMARY,
+    ACCEPTED, ENCRYPTED_ENDING, REJECTS, RELEASED, REPEATED, REPORT, REPORT_PAGE, SPARED, SUMMARY,
 };
 use super::readers::{DeletionAnnouncement, reader_of, remove_readers_folder_of_archive};
 use super::verification::VERIFIED;
@@ -204,7 +204,15 @@ fn remove_archive_and_side_files(storage: &dyn Storage, archive: &str) -> Result
         storage.remove_file(&plain)?;
         storage.remove_file(&format!("{plain}{ENCRYPTED_ENDING}"))?;
     }
-    for file in [REPEATED, VERIFIED.file, ACCEPTED, SUMMARY, AWAITED.file] {
+    for file in [
+        REPEATED,
+        VERIFIED.file,
+        ACCEPTED,
+        RELEASED,
+        SPARED,
+        SUMMARY,
+        AWAITED.file,
+    ] {
         storage.remove_file(&file.name(archive))?;
     }
     remove_readers_folder_of_archive(storage, archive)?;

@@ -108,6 +108,11 @@ impl ArchivesBySource {
         ends
     }
 
+    /// The indexes of the archives of each source.
+    pub fn into_lists(self) -> Vec<Vec<usize>> {
+        self.0
+    }
+
     /// The indexes of all archives that have the same source as the archive `place`, including that archive.
     pub fn archives_with_same_source(&self, place: usize) -> &[usize] {
         let source = self.0.iter().find(|it| it.contains(&place));

@@ -124,6 +124,7 @@ struct Details {
     is_object_limit: bool,
     is_request_limit: bool,
     unloaded: Option<Unloaded>,
+    refused_standby: Option<String>,
 }
 
 /// A collection that a server lists, and of which it has not loaded every shard.
@@ -160,6 +161,7 @@ impl Error {
             is_object_limit: false,
             is_request_limit: false,
             unloaded: None,
+            refused_standby: None,
         }))
     }
 
@@ -352,6 +354,17 @@ impl Error {
     /// Set if the cause is a collection that the server lists and has not loaded.
     pub(crate) fn unloaded(&self) -> Option<&Unloaded> {
         self.0.unloaded.as_ref()
+    }
+
+    /// Sets [`Error::refused_standby`].
+    pub(crate) fn of_refused_standby(mut self, name: &str) -> Self {
+        self.0.refused_standby = Some(name.to_owned());
+        self
+    }
+
+    /// The name of the standby that a sync has refused, if the sync may continue with its other standbys.
+    pub(crate) fn refused_standby(&self) -> Option<&str> {
+        self.0.refused_standby.as_deref()
     }
 
     /// The kind of the error.

@@ -5,13 +5,14 @@
 //! `.NAME.summary.json`. That file is only a cache. It counts while the archive has the same files, lengths and seal,
 //! and otherwise the archive is opened.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::archive::{Archive, FeatureOutline};
+use crate::archive::{Archive, FeatureOutline, ReplicaReadGuarantee};
 use crate::catalog::{AliasesAndReferences, Entry, PointSummary, SUMMARY, TenantsOfArchive};
 use crate::error::Result;
 use crate::inventory::archived::{aliases_and_references, entry_from_archive};
@@ -47,6 +48,10 @@ pub(super) struct Origin {
     /// The name of the archived collection, also after its entry was filed under an alias.
     pub collection: String,
     pub traits: Vec<String>,
+    /// The hashes of the names of the named vectors, if the archive has vectors and shows them.
+    pub vectors: Option<BTreeSet<String>>,
+    /// True if the backup could not measure the replicas, and so has exited with 3.
+    pub is_unmeasured: bool,
     pub parts: PartsOfArchive,
     pub finished: Option<Timestamp>,
     /// The tenants of the archive, if it has no summary of its restore point. For an archive with a summary, only
@@ -139,6 +144,9 @@ impl Description {
             origin: Origin {
                 collection: header.collection.to_string(),
                 traits: header.options.incarnation.clone(),
+                vectors: archive.vector_hashes(),
+                is_unmeasured: archive.replica_read_guarantee()
+                    == Some(ReplicaReadGuarantee::Unmeasured),
                 parts,
                 finished: header.finished,
                 tenants: Arc::new(tenants),
@@ -181,6 +189,8 @@ pub(crate) fn save_summary_file(archive: &Archive) -> Result<()> {
         entry,
         outline,
         traits: origin.traits,
+        vectors: origin.vectors,
+        is_unmeasured: origin.is_unmeasured,
         largest_part: origin.parts.largest,
         finished: origin.finished.map(|it| it.as_second()),
         lacks_offloaded: origin.tenants.lacks_offloaded,
@@ -200,6 +210,11 @@ struct SummaryFile {
     entry: Entry,
     outline: FeatureOutline,
     traits: Vec<String>,
+    /// `None` also in the files of earlier releases.
+    #[serde(default)]
+    vectors: Option<BTreeSet<String>>,
+    #[serde(default)]
+    is_unmeasured: bool,
     largest_part: Option<String>,
     /// The end of the backup, in Unix seconds.
     finished: Option<i64>,
@@ -246,6 +261,8 @@ impl SummaryFile {
             origin: Origin {
                 collection: self.entry.collection.clone(),
                 traits: self.traits,
+                vectors: self.vectors,
+                is_unmeasured: self.is_unmeasured,
                 parts: PartsOfArchive::of_listed(listed_parts, self.largest_part),
                 finished: self.finished.and_then(|it| Timestamp::from_second(it).ok()),
                 tenants: Arc::new(empty_tenant_lists(self.lacks_offloaded)),

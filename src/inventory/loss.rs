@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 use crate::catalog::{
-    self, ACCEPTED, Entry, Halving, Holdings, OpenLoss, split_collection_from_archive_name,
+    self, ACCEPTED, Entry, Halving, Holdings, OpenLoss, RELEASED, RunRecord,
+    split_collection_from_archive_name,
 };
 use crate::count::{counted, grouped};
 use crate::error::Result;
@@ -16,7 +17,7 @@ use crate::inventory::listing::Listing;
 use crate::inventory::parent_folder;
 use crate::inventory::source_history::GroupHistory;
 use crate::inventory::stock::DestinationContents;
-use crate::printed::Flag;
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::session::Session;
 use crate::storage::{self, Storage};
 
@@ -200,6 +201,14 @@ pub(super) fn outdated_archives(holdings: &Holdings, paths: &[PathBuf]) -> BTree
     outdated
 }
 
+impl RunRecord {
+    /// The command that accepts the loss of this run's roles and users.
+    pub(crate) fn accept_loss_command(&self, storage: &dyn Storage) -> PrintedCommand {
+        let from = Flag::From(printed::absolute(&storage.path("")));
+        PrintedCommand::new(Verb::Prune).with([from, Flag::AcceptLoss(self.id.clone())])
+    }
+}
+
 /// Records that the user accepts the loss of the roles and users that the run `id` has saved, so that prunes may delete
 /// that run. Returns false if no run with roles and users has this id.
 fn accept_loss_of_roles(session: &Session, stock: &DestinationContents, id: &str) -> Result<bool> {
@@ -208,6 +217,13 @@ fn accept_loss_of_roles(session: &Session, stock: &DestinationContents, id: &str
         return Ok(false);
     };
     if !session.is_dry_run {
+        // Once the run is pruned, an earlier one would be the last with roles. A loss of its own stays open.
+        for earlier in stock.holdings.runs.iter().take_while(|it| it.id != id) {
+            let is_unmarked = !earlier.is_access_settled() && !earlier.has_vanished_access();
+            if earlier.cluster == run.cluster && earlier.has_restorable_access() && is_unmarked {
+                earlier.mark_access_settled(&*stock.storage)?;
+            }
+        }
         run.mark_access_settled(&*stock.storage)?;
     }
     let verb = if session.is_dry_run { "could" } else { "may" };
@@ -282,6 +298,13 @@ pub(crate) fn accept_losses(
         others.extend(of_source.map(|at| &listing.archives[at].entry.file));
         others.remove(file);
 
+        for place in holdings.archives_released_with(named) {
+            let archive = &holdings.archives[place];
+            if !archive.is_released {
+                let mark = RELEASED.name(&archive.entry.file);
+                storage.put(&mark, format!("{now}\n").as_bytes())?;
+            }
+        }
         // The archive that the user has named is marked last, so that an interrupted command can be repeated.
         for file in others.into_iter().chain([file]) {
             storage.put(&ACCEPTED.name(file), format!("{now}\n").as_bytes())?;

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::archive::Archive;
 use crate::catalog::{self, Entry, RunRecord};
@@ -34,6 +35,8 @@ pub(crate) struct NewArchives {
     complete: Mutex<BTreeSet<PathBuf>>,
     /// The paths of the archives whose backups began before a restore into their collections.
     outdated: Mutex<BTreeSet<PathBuf>>,
+    /// True once an archive was refused because it would not be encrypted.
+    lacks_encryption: AtomicBool,
     /// The records of the runs at each destination, as the first job that needed them has read them.
     runs: Mutex<BTreeMap<PathBuf, Arc<Vec<RunRecord>>>>,
     /// The catalogue of each destination, as the first job that needed it has read it.
@@ -86,6 +89,15 @@ impl NewArchives {
     /// True if the archive at `path` may hold what a restore has undone, so that it must not push older ones out.
     pub fn is_outdated(&self, path: &Path) -> bool {
         self.outdated.lock().contains(path)
+    }
+
+    pub fn note_missing_encryption(&self) {
+        self.lacks_encryption.store(true, Ordering::Relaxed);
+    }
+
+    /// True if an archive of the command was refused because it would not be encrypted.
+    pub fn lacks_encryption(&self) -> bool {
+        self.lacks_encryption.load(Ordering::Relaxed)
     }
 
     /// The records of all runs at a destination, oldest first. They are read once for all collections of the command.

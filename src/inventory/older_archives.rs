@@ -20,7 +20,7 @@ use crate::inventory::loss::Shrinkage;
 use crate::inventory::new_archives::NewArchives;
 use crate::inventory::parent_folder;
 use crate::session::Session;
-use crate::storage::{self, Staging, Storage};
+use crate::storage::{self, Storage};
 
 /// The maximum number of older archives that are opened to decide on a warning.
 const MOST_OPENED: usize = 60;
@@ -60,7 +60,7 @@ impl ArchiveFolder {
     }
 
     /// True if older archives must be opened to decide on a warning about `later`. False if the catalogue file has all
-    /// other archives of the collection, so that none is encrypted, and none of them is much larger.
+    /// other archives of the collection, and none of them is much larger.
     fn warning_needs_older_archives(&self, later: &Entry) -> bool {
         let read = || -> BTreeMap<String, u64> {
             let entries = catalog::cached(&*self.storage)
@@ -119,11 +119,6 @@ impl ArchiveFolder {
         archived.status().is_good().then_some(found)
     }
 
-    fn has_encrypted_report(&self, entry: &Entry) -> bool {
-        let [_, report] = Staging::of(&*self.storage, &entry.file).report_file_keys();
-        self.names.contains(&report)
-    }
-
     /// The good archives before `later` that have its collection, cluster and selection, whichever tenants they have
     /// left out, newest first. Opens at most `most`.
     fn earlier_archives_of_group(
@@ -141,13 +136,9 @@ impl ArchiveFolder {
     }
 }
 
-/// Warns about each of the new `archives` that has lost half of the objects of the archive before it, or that is not
-/// encrypted although that one is. Archives that cannot be read are skipped without a warning.
-pub(crate) fn warn_if_shrunk_or_unencrypted(
-    session: &Session,
-    archives: &[PathBuf],
-    new: &NewArchives,
-) {
+/// Warns about each of the new `archives` that has lost half of the objects of the archive before it. Archives that
+/// cannot be read are skipped without a warning.
+pub(crate) fn warn_if_shrunk(session: &Session, archives: &[PathBuf], new: &NewArchives) {
     let mut folders: BTreeMap<&Path, Option<ArchiveFolder>> = BTreeMap::new();
     for path in archives {
         let folder = folders.entry(parent_folder(path));
@@ -165,12 +156,6 @@ pub(crate) fn warn_if_shrunk_or_unencrypted(
             let sizes = object_counts_to_compare(&earlier, &later);
             let earlier = earlier.entry;
             let later = later.entry;
-            if folder.has_encrypted_report(&earlier) && !folder.has_encrypted_report(&later) {
-                session.warn(&format!(
-                    "`{}` is not encrypted, and `{}` is; was --encrypt-to or --passphrase-file left out?",
-                    later.file, earlier.file
-                ));
-            }
             if let Some(halving) = sizes.and_then(|[before, after]| before.halving(&after)) {
                 session.warn(
                     &Shrinkage {

@@ -3,22 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
-use crate::catalog::{ACCEPTED, ArchivesBySource, Entry, Group, is_far_in_future};
+use crate::catalog::{ACCEPTED, ArchivesBySource, Entry, Group, RELEASED, is_far_in_future};
 use crate::inventory::accept_loss_command;
 use crate::inventory::listing::Listing;
 use crate::inventory::protected::Reasons;
-use crate::job::JobId;
 use crate::session::Session;
 use crate::storage::Storage;
 
-/// The time within which a source collection is expected to be backed up again if it still exists.
-const RETURNS_WITHIN: SignedDuration = SignedDuration::from_hours(8 * 24);
-
-/// The maximum number of earlier source collections of a group whose last archive is kept in case they are backed up
-/// again.
-const MOST_AWAITED: usize = 3;
+/// The number of previous sources of a group whose last archives are kept. A collection may be created again every night.
+const PREVIOUS_SOURCES_KEPT: usize = 3;
 
 /// The archives of one group that still have the names which their backups gave them, as indexes into a listing.
 pub(super) struct GroupHistory<'a> {
@@ -96,67 +91,50 @@ impl<'a> GroupHistory<'a> {
         origin.map(|it| it.collection.as_str())
     }
 
-    /// Returns the last good archive of each earlier source collection of the group that may still exist, because its
-    /// next backup may be still to come.
-    fn archives_awaiting_next_backup(&self, session: &Session) -> Vec<usize> {
-        let Some(newest) = self.dated.last().copied() else {
-            return Vec::new();
+    /// The last good archive of each previous source, with the reason to keep it until its loss is accepted. Nothing
+    /// tells a collection that was created again from that of another cluster.
+    pub fn last_archives_of_previous_sources(&self) -> Reasons {
+        // In `self.sources`, an accepted archive has joined the source before it, which would then pass for the newest.
+        let traits = |at: usize| self.listing.source_shard_names(self.archive_entry(at));
+        let with_traits = self.dated.iter().map(|&at| (at, traits(at)));
+        let sources = ArchivesBySource::group_by_shared_shard_names(with_traits);
+        let is_wanted = |at: &usize| {
+            let file = &self.archive_entry(*at).file;
+            self.is_archive_good(*at)
+                && !is_loss_accepted(self.listing, *at)
+                && !self.listing.has_hidden_file(RELEASED, file)
         };
-        let is_made_here = |at: usize| {
-            JobId::parse(&self.archive_entry(at).id)
-                .is_ok_and(|id| session.state.folder(&id).exists())
+        let last_wanted = |end: usize| {
+            let own = sources.archives_with_same_source(end);
+            own.iter().copied().rfind(is_wanted)
         };
-        let may_return = |end: &usize| {
-            // One machine that meets another collection at its address has most likely seen it created again.
-            if is_made_here(*end) && is_made_here(newest) {
-                return self.dated.iter().nth_back(1) == Some(end);
-            }
-            self.archive_entry(newest)
-                .timestamp
-                .duration_since(self.archive_entry(*end).timestamp)
-                < RETURNS_WITHIN
+
+        let why = if self.has_alias_moved() {
+            "the alias now leads to another collection"
+        } else {
+            "newer archives are of a collection that was created again, or of another cluster"
         };
-        let last_good = |end: usize| {
-            let mut own = self.sources.archives_with_same_source(end).iter().copied();
-            own.rfind(|at| self.is_archive_good(*at) && !is_loss_accepted(self.listing, *at))
-        };
-        let ends = self
-            .sources
-            .newest_archive_of_each_source()
-            .into_iter()
-            .skip(1)
-            .take(MOST_AWAITED);
-        ends.filter(may_return).filter_map(last_good).collect()
+        let previous = sources.newest_archive_of_each_source().into_iter().skip(1);
+        let kept = previous.filter_map(last_wanted).take(PREVIOUS_SOURCES_KEPT);
+        kept.map(|at| self.until_accepted(at, why)).collect()
     }
 
-    /// The archives of this group that no policy deletes, each with the reason.
-    pub fn protected_archives(&self, session: &Session) -> Reasons {
-        let until_accepted = |at: usize, why: &str| {
-            (
-                at,
-                format!(
-                    "{why}; to let it go, run `{}`",
-                    self.accept_loss_command(at)
-                ),
-            )
-        };
+    fn until_accepted(&self, place: usize, why: &str) -> (usize, String) {
+        let accept = self.accept_loss_command(place);
+        (place, format!("{why}; to let it go, run `{accept}`"))
+    }
+
+    /// The archives of this group that show two clusters or have no plausible time, each with the reason to keep it.
+    pub fn protected_archives(&self) -> Reasons {
         let mut held = Reasons::new();
         if !self.has_alias_moved() {
             for at in self.sources.archives_proving_sources_coexisted() {
                 held.push((at, "it shows that two clusters share its name".to_owned()));
             }
         }
-        for at in self.archives_awaiting_next_backup(session) {
-            let why = if self.has_alias_moved() {
-                "the alias now leads to another collection"
-            } else {
-                "newer archives are of a collection that was created again, or of another cluster"
-            };
-            held.push((at, why.to_owned()));
-        }
         for &at in &self.misdated {
             if self.dated.is_empty() || !is_loss_accepted(self.listing, at) {
-                held.push(until_accepted(at, "it is dated in the future"));
+                held.push(self.until_accepted(at, "it is dated in the future"));
             }
         }
         held

@@ -9,8 +9,6 @@
 //! | [`RecordedJob::is_at_host_and_port`] | no | yes | no |
 //! | [`RecordedJob::concerns`] | yes | no | yes |
 
-use std::time::Duration;
-
 use jiff::{SignedDuration, Timestamp};
 
 use super::kind::ExactKind;
@@ -25,10 +23,6 @@ use crate::model::address::Address;
 
 /// A job that has rested for longer may be forgotten, so only its id continues it.
 const MAX_RECENT_JOB_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
-
-/// The time within which a command that follows a failed one counts as its restart. A later command is the next backup
-/// of a schedule.
-pub(super) const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// A job as its `state.json` records it.
 #[derive(Clone, Copy)]
@@ -198,19 +192,6 @@ impl<'a> RecordedJob<'a> {
     /// When the job's state was written last.
     pub fn updated_at(self) -> Option<Timestamp> {
         self.0.updated.parse().ok()
-    }
-
-    /// True if this job has the identity and the server of the `failed` one, and began so soon after its end that it
-    /// counts as a restart.
-    pub fn is_restart_of(self, failed: &State) -> bool {
-        let ended = RecordedJob::of(failed).updated_at();
-        let (Ok(started), Some(ended)) = (self.0.started_at(), ended) else {
-            return false;
-        };
-        self.0.job != failed.job
-            && self.0.spec.identity == failed.spec.identity
-            && self.0.address == failed.address
-            && started.duration_since(ended).unsigned_abs() <= RESTARTS_WITHIN
     }
 
     /// False for a job that has rested for so long that only its id continues it.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::job::{RESTARTS_WITHIN, RecordedJob};
+use super::job::RecordedJob;
 use super::list::JobList;
 use super::notes::{RUN, time_since};
 use crate::error::{Error, Kind, Result};
@@ -14,6 +14,10 @@ use crate::journal::{Listed, Reached, RunFolder, State, StateDir};
 use crate::model::address::Address;
 
 const FILE: &str = "run.json";
+
+/// The time within which a command that follows a failed one counts as its restart. A later command is the next backup
+/// of a schedule.
+const RESTARTS_WITHIN: Duration = Duration::from_mins(30);
 
 /// The content of `run.json`, the record of a run: a command that starts one job for each of several collections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -174,9 +178,8 @@ impl RunState {
     /// this outdated run. A restart loop is a series of runs that a scheduler starts again after each failure.
     pub fn age_of_restart_loop(&self) -> Option<Duration> {
         let age = time_since(self.started);
-        // To a scheduler, the exit code 3 of an unmeasured backup is a failure, and each restart exits with it again.
-        let has_failed = self.is_only_unmeasured || self.is_old_failed_backup();
-        let is_restart = has_failed && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
+        let is_restart =
+            self.is_old_failed_backup() && age.saturating_sub(self.lasted?) <= RESTARTS_WITHIN;
         is_restart.then(|| age.saturating_add(self.repeats_after.unwrap_or_default()))
     }
 

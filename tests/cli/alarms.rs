@@ -336,6 +336,7 @@ fn a_profile_saves_roles_wherever_it_can_unless_it_says_otherwise() {
         403,
         &json!({"error": [{"message": "forbidden"}]}),
     );
+    // The server had no custom role and no user, so nothing is missing.
     assert!(!saves_roles(&world, "col backup"));
 }
 
@@ -363,6 +364,8 @@ fn a_night_never_succeeds_without_saved_roles_because_of_a_gateway() {
     let night = |status: u16, when: When, limit: &str, exit: Exit| {
         let world = World::with_objects(3);
         world.store().enable_roles();
+        let role = json!({"name": "reader", "permissions": [{"action": "read_cluster"}]});
+        support::post(world.sandbox.addr(), "/v1/authz/roles", &role.to_string());
         write_profile(&world, "");
         world.run("col backup").succeeds();
         let body = "<html><title>Please wait</title></html>".to_owned();
@@ -376,10 +379,12 @@ fn a_night_never_succeeds_without_saved_roles_because_of_a_gateway() {
 
         let mut command = world.command(&format!("col backup --retry-for {limit}"));
         command.env("ELYSIACTL_TEST_SHORT_LIMIT", "0s");
-        start(command).wait().exits(exit)
+        let ended = start(command).wait().exits(exit);
+        assert_eq!(world.archives("vault").len(), 2);
+        ended
     };
 
     night(404, When::Nth(1..=2), "1m", Exit::Done).assert_says("the backup includes");
-    night(404, When::Always, "1s", Exit::Exhausted).assert_says("with_access = false");
-    night(501, When::Always, "1s", Exit::SourceRefused).assert_says("with_access = false");
+    night(404, When::Always, "1s", Exit::Unauthorised).assert_says("with_access = false");
+    night(501, When::Always, "1s", Exit::Unauthorised).assert_says("with_access = false");
 }

@@ -3,6 +3,7 @@
 mod appends;
 mod application_writes;
 mod block_limit;
+mod changed_schemas;
 mod clear;
 mod diff;
 mod drill;
@@ -25,5 +26,6 @@ mod scattered_ids;
 mod situations;
 mod sleeping_tenants;
 mod spellings;
+mod successors;
 mod sync;
 mod vector_schemas;

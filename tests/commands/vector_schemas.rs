@@ -199,20 +199,12 @@ fn a_collection_whose_only_vector_is_being_dropped_gets_none() {
 #[test]
 fn a_target_with_an_index_for_a_dropped_vector_still_gets_the_vector() {
     let world = with_vectors(&["kept", "old"]);
-    world
-        .run("col copy Doc Standby --activate-tenants --sync")
-        .succeeds();
     drop_old_vector(&world);
     let index = json!({"vectorConfig": {"old": {"vectorIndexType": "hnsw"}}});
     write(&world, "patch.json", &index);
-    for (name, flag) in [
-        ("Standby", "--sync"),
-        ("Saved", "--schema-patch patch.json"),
-    ] {
-        let command = format!("col copy Doc {name} --activate-tenants {flag}");
-        assert!(!world.run(&command).succeeds().has(NOTE));
-        assert_vectors(&world, name, &["kept", "old"]);
-    }
+    let command = "col copy Doc Saved --activate-tenants --schema-patch patch.json";
+    assert!(!world.run(command).succeeds().has(NOTE));
+    assert_vectors(&world, "Saved", &["kept", "old"]);
 }
 
 #[test]

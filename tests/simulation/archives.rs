@@ -101,7 +101,14 @@ pub fn leftovers(sites: &Sites) -> Vec<String> {
     match sites.setup.place {
         Place::Folder => {
             let stays = |name: &str| {
-                let endings = [".deleted", ".drilled.json", ".readers", ".repeated"];
+                let endings = [
+                    ".deleted",
+                    ".drilled.json",
+                    ".readers",
+                    ".repeated",
+                    ".spared",
+                    ".released",
+                ];
                 // A kill may leave the five bytes with which a run tries the folder, or the draft of a lease.
                 let is_probe = name.starts_with(".probe-") || name.ends_with(".lease.tmp");
                 is_probe || is_lasting(name) || endings.iter().any(|it| name.ends_with(it))

@@ -33,6 +33,9 @@ pub(crate) struct Holdings {
     /// counts only the tenants that it has read itself. The second show in the estimated sizes of encrypted restore
     /// points. There are none if no archive has left out a tenant.
     pub possible_losses: [Losses; 2],
+    /// The last archives of the collections that have lost theirs, as far as a report beside them is left. Only the
+    /// commands that choose archives look for these.
+    pub reported: Vec<Entry>,
     /// The size of each archive's restore point.
     sizes: Vec<PointSize>,
     pub(super) now: Timestamp,
@@ -52,6 +55,7 @@ impl Holdings {
         let timeline = Timeline::new(&dated, &runs, now);
         let mut places = Vec::from_iter(0..archives.len());
         places.retain(|at| archives[*at].could_be_opened() && !timeline.is_dated_in_future(*at));
+        places.retain(|at| !archives[*at].is_spared);
         timeline.sort_oldest_first(&mut places);
         let sizes = histories::measure_restore_points(&archives, &timeline);
         let steps = places.iter().map(|&place| ArchiveInHistory {
@@ -77,6 +81,7 @@ impl Holdings {
             timeline,
             losses,
             possible_losses,
+            reported: Vec::new(),
             sizes,
             now,
         }

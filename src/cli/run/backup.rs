@@ -10,14 +10,15 @@ use crate::cli::exit::ExitCode;
 use crate::cli::flags::backup::{
     ArchiveFlags, BackupArgs, ChangeDetection, Compression, DifferentialFlags, Format as FormatArg,
 };
+use crate::cli::flags::variable_name_for_flag;
 use crate::cli::run::access::refuse_access_flag_with_pipe;
 use crate::cli::run::request::Connections;
 use crate::cli::run::several::{ChosenCollections, choose_collections_to_save};
 use crate::cli::run::{CommandContext, CommandOutcome, pipes, unfinished};
 use crate::cli::usage::usage_error_nothing_changed;
-use crate::commands::request::{AccessOptions, KeptPeriods};
+use crate::commands::request::{AccessOptions, KeptPeriods, LeftOut};
 use crate::commands::run::unlisted_collections::EarlierBackups;
-use crate::commands::{self, BlockedUntil, FruitlessBackup, Labels};
+use crate::commands::{self, BlockedUntil, FruitlessBackup, ImpliedAccess, Labels};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
 use crate::format::Codec;
@@ -98,7 +99,9 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         encrypt_to: encrypt_to.clone(),
         ..apply_flags(BackupOptions::new(name, &destination), run, args, &archive)
     };
-    let mut request = Request::backup(names.into_iter().map(options)).limits(Limits {
+    let all = Vec::from_iter(names.into_iter().map(options));
+    let is_whole = !all.iter().any(BackupOptions::omits_part_of_collection);
+    let mut request = Request::backup(all).limits(Limits {
         part_size: Some(archive.part_size),
         resume_within: args.resume_within,
         fail_fast: args.fail_fast,
@@ -109,11 +112,19 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
     request.has_typed_names = !args.all && !run.from_profile.are_names_implied;
     request.left_out = unmatched;
     let mut with_access = args.with_access;
-    if !with_access && run.from_profile.is_access_implied {
+    if !with_access && is_whole && implies_access(run, args) {
         let servers = ends.servers();
         let cluster = archive.cluster_label.as_deref().unwrap_or(&address);
-        let asked = commands::can_read_access(&session, &servers.main, &destination, cluster);
-        with_access = Box::pin(asked).await?;
+        let decided = ImpliedAccess::decide(&session, &servers.main, &destination, cluster);
+        match Box::pin(decided).await? {
+            ImpliedAccess::Included => with_access = true,
+            ImpliedAccess::LeftOut => {}
+            ImpliedAccess::Missing(error) => {
+                request
+                    .left_out
+                    .push(LeftOut::from_error("--with-access", &error));
+            }
+        }
     }
     request.access = with_access.then_some(AccessOptions { new_keys_to: None });
 
@@ -151,6 +162,16 @@ pub(super) async fn run(run: &CommandContext, args: &BackupArgs) -> Result<Comma
         run.screen.warn(&format!("old jobs are kept: {error}"));
     }
     Ok(done)
+}
+
+/// True if the backup is of all collections, or of those of its profile, can store roles and users, and nothing declines
+/// them. The caller has seen that `--with-access` is not set, so its variable can only turn it off.
+fn implies_access(run: &CommandContext, args: &BackupArgs) -> bool {
+    let is_of_everything =
+        args.all || run.from_profile.are_names_implied || args.names.iter().any(|it| it == "*");
+    let can_store = !args.archive.is_piped() && args.partition.partition.is_none();
+    let variable = run.environment.get(&variable_name_for_flag("with-access"));
+    is_of_everything && can_store && variable.is_none() && !run.from_profile.declines_access
 }
 
 /// Adds to a refusal of the key how to end it if the `forbidden` collections were deleted, because the server gives the

@@ -20,7 +20,10 @@ use crate::cli::flags::setup::InitArgs;
 use crate::cli::usage::usage_error_nothing_changed;
 use crate::commands::{BackupTrial, check_destination_not_vanished, mark_as_backup_destination};
 use crate::error::{Error, IoContext as _, Kind, Result};
+use crate::inventory::encryption::{SourceCluster, check_plain_backups_allowed};
 use crate::journal::KeyFrom;
+use crate::model::Selector;
+use crate::session::{Session, run_on_blocking_thread};
 use crate::storage;
 use crate::weaviate::Connection;
 
@@ -143,9 +146,14 @@ async fn check_backup_prerequisites(
                 .await
         }
     }
+    let mut keys = check_and_describe_encryption(run);
+    if keys.is_ok() && trial.failure.is_none() && run.encrypt_to()?.is_none() {
+        let allowed = check_plain_profile_allowed(run, args, &session, settings, place);
+        keys = allowed.await.and(keys);
+    }
     trial.add_finding_for_check(
         "keys",
-        check_and_describe_encryption(run),
+        keys,
         "make a key pair with `elysiactl key new FILE`",
     );
     session.stop.check()?;
@@ -156,6 +164,40 @@ async fn check_backup_prerequisites(
             .with_hint("solve the problems above, and run the same command again"));
     }
     Ok(starts_over)
+}
+
+/// Fails if a backup of the profile, which does not encrypt, would be refused for the encrypted archives at `place`.
+async fn check_plain_profile_allowed(
+    run: &CommandContext,
+    args: &InitArgs,
+    session: &Session,
+    settings: &Settings,
+    place: &Path,
+) -> Result<()> {
+    let table = run.profile()?.backup.unwrap_or_default();
+    let selector = Selector {
+        names: table.values_of("collections").to_vec(),
+        all: table.values_of("collections").is_empty(),
+        exclude: table.values_of("exclude").to_vec(),
+        with_references: false,
+    };
+    let address = settings.connect()?.address()?;
+    let label = args
+        .cluster_label
+        .as_deref()
+        .or(table.text("cluster_label"));
+    let label = label.unwrap_or(&address).to_owned();
+    let policy = session.context().policy;
+    let place = place.to_owned();
+    run_on_blocking_thread(move || {
+        let cluster = SourceCluster {
+            label: &label,
+            address: &address,
+            shards: &[],
+        };
+        check_plain_backups_allowed(&storage::open(&place, &policy)?, &selector, &cluster)
+    })
+    .await
 }
 
 /// Prints where the profile was saved, its rules of retention, and the lines for `crontab`.

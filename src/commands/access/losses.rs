@@ -37,15 +37,6 @@ pub(in crate::commands) fn flags_to_restore_access(
     flags
 }
 
-/// The command that accepts the loss of the roles and users of `run`.
-pub(in crate::commands) fn accept_loss_command(
-    run: &RunRecord,
-    storage: &dyn Storage,
-) -> PrintedCommand {
-    let from = printed::absolute(&storage.path(""));
-    PrintedCommand::new(Verb::Prune).with([Flag::From(from), Flag::AcceptLoss(run.id.clone())])
-}
-
 /// The command that adds the roles and users of `run` to the server, and no collection, tenant or alias. `flags` are
 /// `--with-access` and, if needed, `--new-keys-to`.
 pub(in crate::commands) fn access_restore_command(
@@ -144,15 +135,10 @@ pub(in crate::commands) fn run_with_overlooked_roles<'a>(
     }
     let place = runs.iter().position(|it| it.id == last.id)?;
     let earlier = runs[..place].iter().rfind(|run| {
-        run.cluster == last.cluster && has_restorable_access(run) && !has_no_roles(run)
+        run.cluster == last.cluster && run.has_restorable_access() && !has_no_roles(run)
     })?;
     let summary = stored::access_summary_of_run(earlier, storage)?;
     (summary.roles > 0).then_some(earlier)
-}
-
-/// True if the run has saved roles and users, and an archive. Only an archive leads a restore to them.
-fn has_restorable_access(run: &RunRecord) -> bool {
-    run.has_attachments() && run.archives().next().is_some()
 }
 
 /// Compares the `present` roles and users, which the run `current` is about to save, with those of the earlier runs of
@@ -166,7 +152,7 @@ pub(in crate::commands) fn mark_and_warn_lost_access(
 ) -> Result<()> {
     let Runs(mut runs) = Runs::read(session, storage, Some(&current.cluster))?;
     runs.retain(|it| it.id != current.id && it.has_attachments());
-    let last = runs.iter().rfind(|it| has_restorable_access(it));
+    let last = runs.iter().rfind(|it| it.has_restorable_access());
     let overlooked = last.and_then(|it| run_with_overlooked_roles(&runs, it, storage));
     for run in &runs {
         let is_marked = run.has_vanished_access();
@@ -191,7 +177,7 @@ pub(in crate::commands) fn mark_and_warn_lost_access(
              kept until then, or until you run `{}`",
             describe_access_loss(run, saved.as_ref(), Some(present)),
             PrintedCommand::new(Verb::Status),
-            accept_loss_command(run, storage)
+            run.accept_loss_command(storage)
         ));
     }
     Ok(())

@@ -6,14 +6,14 @@
 //! resume.
 
 pub(super) mod alone;
+mod implied;
 mod key_file;
 pub(super) mod limits;
 pub(super) mod losses;
+pub(super) mod omitted;
 pub(super) mod stored;
 mod transfer;
 mod verb;
-
-use std::path::Path;
 
 use jiff::Timestamp;
 
@@ -23,10 +23,10 @@ use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::live::lookup;
 use crate::model::{AccessRules, CollectionName};
-use crate::recorded::is_resumable_exit_code;
 use crate::session::Session;
 use crate::session::server::Server;
 use crate::weaviate::{Capability, Client, Role, version_numbers};
+pub(crate) use implied::ImpliedAccess;
 pub(super) use transfer::Transfer;
 pub(super) use verb::WithAccess;
 
@@ -44,53 +44,6 @@ pub(super) async fn read_rules_for_backup(
         counted(rules.assignments.len() as u64, "assignment")
     ));
     Ok(rules)
-}
-
-/// True if the server has roles and the key may read them with their users, so that a backup can include them. Fails
-/// if the server does not answer that question, or the command is interrupted.
-///
-/// A gateway may close only the routes of roles and users, which must not cost the collections their backup. But a bad
-/// link looks the same, so the question is given up early only if `destination` has no roles of this `cluster`.
-pub(crate) async fn can_read_access(
-    session: &Session,
-    server: &Server,
-    destination: &Path,
-    cluster: &str,
-) -> Result<bool> {
-    let client = server.new_client(Role::Source)?;
-    let advice = "to do without roles and users, set `with_access = false` in the profile";
-    let hurried = session.with_short_retries();
-    let mut read = check_version_and_read_rules(&hurried, &client).await;
-    // A key that was not renewed within the short limit counts as refused.
-    if let Err(error) = &read
-        && matches!(error.kind(), Kind::Exhausted | Kind::Unauthorised)
-    {
-        if error.kind() == Kind::Exhausted && client.is_ready().await {
-            if !stored::may_have_rules(session, destination, cluster).await {
-                let why = error.message();
-                session.warn(&format!("roles and users are not saved: {why}; {advice}"));
-                return Ok(false);
-            }
-            session.emit_note(&format!(
-                "waiting for the roles and users, which the backups include; {advice}"
-            ));
-        }
-        read = check_version_and_read_rules(session, &client).await;
-    }
-
-    let Err(error) = read else {
-        return Ok(true);
-    };
-    if is_resumable_exit_code(error.kind().exit_code()) {
-        return Err(error);
-    }
-    // A redirect or an error page says nothing about what the key may read.
-    if error.kind() == Kind::SourceRefused
-        && stored::may_have_rules(session, destination, cluster).await
-    {
-        return Err(error.with_hint(format!("run the backup again; or, {advice}")));
-    }
-    Ok(false)
 }
 
 /// Removes the permissions whose names the server does not list, which a target would widen to `*`, and warns of each.

@@ -1,7 +1,6 @@
 //! Stores roles, users and assignments as one file of a run at a destination. Only this module reads and writes its
 //! bytes.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -11,11 +10,10 @@ use crate::archive::encryption::{Recipients, keyring};
 use crate::catalog::{AccessSummary, RunFiles, RunRecord};
 use crate::commands::request::EncryptTo;
 use crate::error::{Error, Kind, Result};
-use crate::inventory::open_existing_destination;
 use crate::inventory::runs::Runs;
 use crate::model::AccessRules;
 use crate::recorded::is_resumable_exit_code;
-use crate::session::{Session, run_on_blocking_thread};
+use crate::session::Session;
 use crate::storage::Storage;
 use crate::storage::small_file::to_bytes;
 use crate::weaviate::Capability;
@@ -142,19 +140,6 @@ pub(super) fn find_run_with_rules(
         .count();
     runs.truncate(before.max(last_own.map_or(0, |at| at + 1)));
     Ok(runs.into_iter().rfind(RunRecord::has_attachments))
-}
-
-/// True if a run of `cluster` at `destination` has stored roles and users, or if the runs cannot be read.
-pub(super) async fn may_have_rules(session: &Session, destination: &Path, cluster: &str) -> bool {
-    let session = session.clone();
-    let destination = destination.to_owned();
-    let cluster = cluster.to_owned();
-    let found = run_on_blocking_thread(move || {
-        let storage = open_existing_destination(&destination, &session.context().policy)?;
-        let Runs(runs) = Runs::read(&session, &*storage, Some(&cluster))?;
-        Ok(runs.iter().any(RunRecord::has_attachments))
-    });
-    found.await.unwrap_or_else(|it| it.kind() != Kind::NotFound)
 }
 
 /// The summary of a run's roles and users. `None` if the run is of an earlier release, and their file is damaged or

@@ -22,6 +22,7 @@ use crate::format::Codec;
 use crate::inventory::encode_omitted_tenants_note;
 use crate::job::{Job, Verdict};
 use crate::journal::{Flag, JobFolder};
+use crate::live::id_spelling::recorded_id_spelling;
 use crate::live::quantizers;
 use crate::model::{CollectionName, Definition, HiddenObjects};
 use crate::recorded::notes::{ARCHIVE, PUBLISHED, job_start_millis};
@@ -305,6 +306,8 @@ impl Backup<'_> {
         notes.extend(QuantizerTrainingStates::of(states).notes());
         notes.extend(self.all_members_declared_note()?);
         notes.extend(self.hidden_objects_notes()?);
+        let spelling = recorded_id_spelling(&self.folder, 0)?;
+        notes.extend(Trailer::id_spelling_note(spelling));
         notes.extend(assurance);
 
         let tenants = facts

@@ -11,6 +11,7 @@ mod completeness;
 mod destination;
 mod differential;
 mod discard;
+mod encryption;
 mod facts;
 mod header;
 mod job;

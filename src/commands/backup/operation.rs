@@ -372,7 +372,8 @@ impl Operation for BackupOperation<'_> {
         )
         .await;
         session.show_plan(&plan);
-        map_destination_error(self.storage.check_permitted(), self.destination_flag)
+        map_destination_error(self.storage.check_permitted(), self.destination_flag)?;
+        self.check_encryption_is_kept(seen)
     }
 
     async fn show_and_check_plan(
@@ -398,6 +399,9 @@ impl Operation for BackupOperation<'_> {
             destination::check_folder_supports_format(request),
             self.destination_flag,
         )?;
+        if !earlier.is_some_and(Earlier::will_be_resumed) {
+            self.check_encryption_is_kept(&planned.seen)?;
+        }
         let lease = LeaseRequest {
             session,
             storage: &self.storage,
@@ -536,6 +540,7 @@ impl Operation for BackupOperation<'_> {
 
         let seen_marks = plan.point.as_ref().map(|it| it.seen_marks.clone());
         let had_marks = seen_marks.as_ref().is_some_and(|it| !it.is_empty());
+        plan.seen.live.probe_id_spelling(&claimed.folder, 0)?;
         let verb = Backup {
             due: plan.point.and_then(|it| it.due),
             lineage: plan.lineage,

@@ -2,6 +2,7 @@
 //!
 //! The command first waits for them, because the server may still be starting. Then it leaves them out, with those that
 //! refer to them, and runs a job for the others. That job records what is left out, so no attempt of it exits with 0.
+//! A standby whose source has dropped a vector is left out in the same way.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +35,9 @@ pub(in crate::commands) async fn copy_loaded_collections(
             ..driver.clone()
         };
         let error = match copy_and_tell_if_retryable(&driver, source, target, &all).await {
-            (Err(error), true) if is_divisible && all.len() > 1 && error.unloaded().is_some() => {
+            (Err(error), true)
+                if is_divisible && all.len() > 1 && concerns_one_collection(&error) =>
+            {
                 error
             }
             (outcome, _) => return (outcome, left_out),
@@ -54,7 +57,11 @@ pub(in crate::commands) async fn copy_loaded_collections(
     }
 }
 
-/// Returns the collections to leave out: those that the source's or the target's server has not loaded, preceded by
+fn concerns_one_collection(error: &Error) -> bool {
+    error.unloaded().is_some() || error.refused_standby().is_some()
+}
+
+/// Returns the collections to leave out: those that a server has not loaded or whose standby is refused, preceded by
 /// those that refer to them. `first` is the error that has revealed one of them.
 async fn find_collections_to_omit(
     driver: &Driver<'_>,
@@ -70,6 +77,9 @@ async fn find_collections_to_omit(
     let mut collections = Vec::new();
     for (place, request) in all.iter().enumerate() {
         let mut found = None;
+        if first.refused_standby() == Some(request.name.as_str()) {
+            found = Some(describe_left_out_collection(request, first));
+        }
         let mut targets = BTreeSet::new();
         for (client, name) in [(&source, &request.collection), (&target, &request.name)] {
             let is_first = first
@@ -137,10 +147,15 @@ async fn probe_for_unloaded_error(
 fn describe_left_out_collection(request: &CopyOptions, error: &Error) -> LeftOut {
     let name = request.collection.as_str();
     let next = match request.sync {
-        Some(_) => format!("until it is back, --exclude {name} spares each sync the wait"),
-        None => format!("once it is back, copy `{name}` in a command of its own"),
+        _ if error.refused_standby().is_some() => None,
+        Some(_) => Some(format!(
+            "until it is back, --exclude {name} spares each sync the wait"
+        )),
+        None => Some(format!(
+            "once it is back, copy `{name}` in a command of its own"
+        )),
     };
-    let hint = Vec::from_iter(error.hint().into_iter().chain([next.as_str()])).join("; ");
+    let hint = Vec::from_iter(error.hint().into_iter().chain(next.as_deref())).join("; ");
     let error = Error::new(error.kind(), error.message())
         .with_kept(format!(
             "`{name}` is left out, and the others were not stopped by it"

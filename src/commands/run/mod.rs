@@ -34,7 +34,7 @@ use super::{clear, copy, restore};
 use crate::error::{Error, Kind, Result};
 use crate::event::Reporter;
 use crate::inventory::new_archives::NewArchives;
-use crate::inventory::warn_if_shrunk_or_unencrypted;
+use crate::inventory::{warn_if_first_of_address, warn_if_shrunk};
 use crate::recorded::{RunState, is_resumable_exit_code};
 use crate::retry::Policy;
 use crate::session::question::Confirm;
@@ -213,6 +213,13 @@ impl Caller {
         if let Some(transfer) = &transfer {
             transfer.mark_outcome_if_incomplete(&mut outcome);
         }
+        if let Some(omitted) = &request.omitted_access {
+            let is_missed = Box::pin(omitted.warn_if_missing(session, &self.servers.main)).await?;
+            // The exit code of a collection that has failed says more.
+            if is_missed && left_out.is_empty() && request.left_out.is_empty() {
+                access::omitted::mark_incomplete(&mut outcome);
+            }
+        }
         outcomes.add_job_result(
             &*session.reporter,
             &request.work.kind().to_string(),
@@ -285,18 +292,22 @@ impl Caller {
         if matches!(request.work, Work::Backup(_)) && !is_resumable_exit_code(outcomes.exit_code())
         {
             let archives = outcomes.finished().filter_map(|(_, it)| it.archive.clone());
-            warn_if_shrunk_or_unencrypted(session, &archives.collect::<Vec<_>>(), new);
+            let archives = Vec::from_iter(archives);
+            warn_if_shrunk(session, &archives, new);
+            warn_if_first_of_address(session, &archives);
         }
 
         let marked = match &run {
             Some(run) => retention::mark_repeated_archives(session, &run.state),
-            None => retention::mark_restarted_unmeasured_archive(session, outcomes),
+            None => Ok(()),
         };
         match (marked, &request.work) {
             (Err(error), _) => {
                 outcomes.add_job_result(&*session.reporter, "--keep-last", Err(error))
             }
-            (Ok(()), Work::Backup(all)) if !outcomes.is_interrupted() => {
+            (Ok(()), Work::Backup(all))
+                if !outcomes.is_interrupted() && request.unreadable_limit.is_none() =>
+            {
                 retention::apply_retention(session, all, new, outcomes).await;
             }
             _ => {}
@@ -426,7 +437,7 @@ impl Caller {
                     }
                     if is_last
                         || outcomes.is_interrupted()
-                        || request.limits.fail_fast && outcomes.has_failure(new)
+                        || request.limits.fail_fast && outcomes.has_failed_collection(new)
                     {
                         waiting.clear();
                     }

@@ -132,11 +132,19 @@ impl Outcomes {
         }
     }
 
-    /// True if a job has failed, so that `--fail-fast` begins no other. A backup whose archive counts as complete in
-    /// `new` has not failed. On a server that cannot be measured, the later collections would never be saved otherwise.
-    pub(super) fn has_failure(&self, new: &NewArchives) -> bool {
+    /// True if a collection has failed, so that `--fail-fast` begins no other. A backup whose archive counts as complete
+    /// in `new` has not failed, and a flag such as `--with-access` is no collection. The later collections would never
+    /// be saved otherwise, because those causes last.
+    pub(super) fn has_failed_collection(&self, new: &NewArchives) -> bool {
+        let mut failed = self.failures.iter();
         let mut finished = self.finished();
-        !self.failures.is_empty() || !finished.all(|(_, outcome)| new.counts_as_success(outcome))
+        failed.any(|(subject, _)| !subject.starts_with("--"))
+            || !finished.all(|(_, outcome)| new.counts_as_success(outcome))
+    }
+
+    /// True if a collection or a flag has failed.
+    pub(super) fn has_failure(&self, new: &NewArchives) -> bool {
+        !self.failures.is_empty() || self.has_failed_collection(new)
     }
 
     /// True if the user has stopped the command.

@@ -161,8 +161,11 @@ impl<'a> RunRecorder<'a> {
         }
         if let Some(rules) = rules {
             losses::mark_and_warn_lost_access(session, &*storage, &self.record, rules)?;
-            let encrypt_to = self.options.encrypt_to.as_ref();
-            stored::write_rules_of_run(&mut self.record, &storage, rules, encrypt_to)?;
+            // The encryption that an archive lacks would be missing here, too.
+            if !self.new.lacks_encryption() {
+                let encrypt_to = self.options.encrypt_to.as_ref();
+                stored::write_rules_of_run(&mut self.record, &storage, rules, encrypt_to)?;
+            }
         }
         self.record.save(&*storage)
     }

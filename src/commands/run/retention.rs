@@ -5,12 +5,11 @@
 //! prune deletes something of that collection.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use jiff::Timestamp;
 
 use crate::catalog;
-use crate::commands::backup::{counts_as_complete_backup, is_only_unmeasured, put_beside_archive};
+use crate::commands::backup::{counts_as_complete_backup, put_beside_archive};
 use crate::commands::request::BackupOptions;
 use crate::commands::run::outcomes::Outcomes;
 use crate::error::{Error, Kind, Result};
@@ -18,7 +17,7 @@ use crate::inventory::new_archives::NewArchives;
 use crate::inventory::{PrunePlan, PruneRequest, Scope, plan_prune, prune, record};
 use crate::job::JobKind;
 use crate::proof::{IntactArchive, announce_check_from_start};
-use crate::recorded::{JobList, RecordedJob, RunState};
+use crate::recorded::{JobList, RunState};
 use crate::session::{Session, run_on_blocking_thread};
 use crate::storage;
 
@@ -35,35 +34,6 @@ pub(super) fn mark_repeated_archives(session: &Session, run: &RunState) -> Resul
         let is_repeat = !counted.insert(job.collection()) || run.repeats_after.is_some();
         if run.kind == JobKind::Backup && is_repeat {
             put_beside_archive(job, catalog::REPEATED.suffix, run.id.as_str().as_bytes())?;
-        }
-    }
-    Ok(())
-}
-
-/// Marks the archive of a single backup as repeated, if that backup is the restart of one that was only unmeasured, and
-/// is so itself. A scheduler takes each of them for a failure, and its restarts must not push earlier nights out.
-pub(super) fn mark_restarted_unmeasured_archive(
-    session: &Session,
-    outcomes: &Outcomes,
-) -> Result<()> {
-    let incomplete = outcomes.finished().filter(|(_, it)| it.exit_code != 0);
-    for archive in incomplete.filter_map(|(_, it)| it.archive.as_deref()) {
-        let jobs = JobList::all(&session.state)?;
-        let states = jobs.shown(false).flat_map(|it| &it.state);
-        let unmeasured = Vec::from_iter(states.filter(|it| is_only_unmeasured(it)));
-        let is_archive = |path: &String| Path::new(path).file_name() == archive.file_name();
-        if let Some(job) = unmeasured
-            .iter()
-            .find(|it| it.archives.iter().any(is_archive))
-            && let Some(failed) = unmeasured
-                .iter()
-                .find(|it| RecordedJob::of(job).is_restart_of(it))
-        {
-            put_beside_archive(
-                job,
-                catalog::REPEATED.suffix,
-                failed.job.as_str().as_bytes(),
-            )?;
         }
     }
     Ok(())

@@ -80,7 +80,7 @@ impl StatusContext<'_> {
 fn remedy_for_vanished_roles(run: &RunRecord, storage: &dyn Storage, is_readable: bool) -> String {
     let restore =
         losses::access_restore_command(run, storage, losses::flags_to_restore_access(run, storage));
-    let accept = losses::accept_loss_command(run, storage);
+    let accept = run.accept_loss_command(storage);
     if is_readable {
         return format!("`{restore}`; or, if the loss is intended, `{accept}`");
     }

@@ -17,6 +17,7 @@ mod archives;
 mod backup_trial;
 mod context;
 mod counts;
+mod dropped_vectors;
 mod due_tenants;
 mod finding;
 mod forbidden;
@@ -290,6 +291,7 @@ impl BackupCheck<'_> {
         let findings = context.destination_findings();
         let losses = Vec::from_iter(findings.iter().filter(|it| it.topic == "shrunk").cloned());
         all.extend(findings);
+        all.extend(Box::pin(context.dropped_vector_problems(client, &losses)).await);
         all.extend(context.emptied_tenants_note(&losses));
         all.extend(context.active_tenant_notes());
         all.extend(context.vanished_aliases_note());

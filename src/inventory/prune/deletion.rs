@@ -61,6 +61,11 @@ pub fn prune(
         ));
     }
 
+    let mut marks = plan.verdicts.iter().flat_map(|it| &it.new_marks);
+    if let Err(error) = marks.try_for_each(|it| storage.put(it, format!("{now}\n").as_bytes())) {
+        session.warn(&format!("the archives that stay are not marked: {error}"));
+    }
+
     let mut pruned = PrunedArchives::default();
     let is_unchanged = |it: &&Archived| !changed.contains(&it.entry.group());
     // Differentials are deleted first, because a base must stay for as long as one of them needs it.

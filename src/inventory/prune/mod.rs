@@ -1,12 +1,17 @@
 //! `backups prune` and `backups rm`: delete the archives that the retention policy does not keep.
 //!
 //! A prune has two steps, between which the user may be asked. `plan.rs` gives each archive its [`Fate`] and changes
-//! nothing. `deletion.rs` carries that plan out. `needed.rs` tells them which archives must stay whatever the policy says.
+//! nothing. `deletion.rs` carries that plan out. `needed.rs` and `last_copies.rs` tell them which archives must stay
+//! whatever the policy says, and `retries.rs` which archives count as one.
 
 mod deletion;
+mod last_copies;
 mod needed;
 mod plan;
+mod retries;
 mod run_marks;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 
@@ -52,6 +57,8 @@ pub struct Verdict {
     pub archived: Archived,
     /// Whether the archive is kept or deleted, and why.
     pub fate: Fate,
+    /// The names of the hidden files that the prune writes beside the archive, because it deletes the evidence for them.
+    pub(crate) new_marks: Vec<String>,
 }
 
 /// The plan of a prune: which archives it would keep and which it would delete.

@@ -14,10 +14,11 @@ use crate::session::Session;
 
 /// Returns the names of the archives that a prune must keep, each with the reason: those with roles and users that have
 /// vanished, those that a restore would take, those that show a loss, and those with tenants that a server still awaits
-/// or has just got back.
+/// or has just got back. A restore can do without the archive `stray`.
 pub(super) fn archives_needed_for_restore(
     session: &Session,
     stock: &DestinationContents,
+    stray: Option<&str>,
 ) -> Result<BTreeMap<String, String>> {
     let holdings = &stock.holdings;
     let mut needed = BTreeMap::from_iter(catalog::archives_of_vanished_access(&holdings.runs));
@@ -27,6 +28,7 @@ pub(super) fn archives_needed_for_restore(
         needed.extend(
             choice
                 .archives_that_prune_must_keep()
+                .filter(|at| stray != Some(holdings.entry_of_archive(*at).file.as_str()))
                 .map(|at| (file(at), why.to_owned())),
         );
     }

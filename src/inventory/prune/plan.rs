@@ -1,13 +1,16 @@
 //! Plans a prune: decides for each archive whether it is kept or deleted, and why. Nothing is changed.
 //!
-//! An archive is deleted unless a rule keeps it. The retention policy and the needs of a restore come first. The holders
-//! of the archives that stay follow, then the archives that are in use or locked, and last the bases of differentials.
+//! An archive is deleted unless a rule keeps it. The retention policy and the needs of a restore come first, and then the
+//! last copies. The holders of the archives that stay follow, then the archives that are in use or locked, and last the
+//! bases of differentials.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
+use super::last_copies::keep_last_copies;
 use super::needed::{UnfinishedJobs, archives_needed_for_restore};
+use super::retries::unmarked_retries;
 use super::{Fate, PrunePlan, PruneRequest, Verdict};
 use crate::catalog::{self, Candidate, Group, Policy, Reason, RestorePointRole};
 use crate::error::{Error, Kind, Result};
@@ -22,7 +25,8 @@ use crate::storage::Storage;
 
 /// Decides what a prune at the time `now` would delete. Deletes nothing.
 pub fn plan_prune(session: &Session, request: &PruneRequest, now: Timestamp) -> Result<PrunePlan> {
-    plan_prune_with_policy(session, request, Some(&request.policy), now)
+    let stock = DestinationContents::read(session, &request.from)?;
+    plan_prune_with_policy(session, request, Some(&request.policy), stock, now)
 }
 
 /// Plans a prune like [`plan_prune`], for collections that no longer exist. No policy applies, so only archives that
@@ -32,10 +36,12 @@ pub(crate) fn plan_deleted_collections_prune(
     request: &PruneRequest,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    plan_prune_with_policy(session, request, None, now)
+    let stock = DestinationContents::read(session, &request.from)?;
+    plan_prune_with_policy(session, request, None, stock, now)
 }
 
-/// Plans to delete only the archive that a user names. Refuses one that a prune with the policy of `request` must keep.
+/// Plans to delete only the archive that a user names. Refuses one that a prune with the policy of `request` must keep,
+/// but a stray encrypted archive may be the newest.
 pub(crate) fn plan_single_archive_removal(
     session: &Session,
     request: &PruneRequest,
@@ -57,12 +63,13 @@ pub(crate) fn plan_single_archive_removal(
             .with_hint(hint));
     }
 
-    let file = stock
-        .find_named_archive(session, wanted)?
-        .entry
-        .file
-        .clone();
-    let needed = archives_needed_for_restore(session, &stock)?;
+    let entry = stock.find_named_archive(session, wanted)?.entry.clone();
+    let is_stray = stock
+        .listing
+        .stray_encrypted_archives(&entry)
+        .contains(&&entry);
+    let file = entry.file;
+    let needed = archives_needed_for_restore(session, &stock, is_stray.then_some(file.as_str()))?;
     let storage = stock.storage.clone();
     let mut listing = stock.take_listing();
     listing.relabel_alias_backups(&[]);
@@ -87,9 +94,16 @@ pub(crate) fn plan_single_archive_removal(
         &needed,
         now,
     );
+    keep_last_copies(&stock, &listing, now, &mut fates);
+    let is_tagged = (named.entry.tags.iter()).any(|it| request.policy.tags.contains(it));
     for (archived, fate) in listing.archives.iter().zip(&mut fates) {
         if *archived != named {
             *fate = Fate::Kept(Vec::new());
+        } else if is_stray && !is_tagged && *fate != Fate::Renamed {
+            *fate = needed
+                .get(&file)
+                .cloned()
+                .map_or(Fate::Deleted, Fate::Needed);
         } else if is_replaced && *fate == Fate::Kept(vec![Reason::Newest]) {
             *fate = Fate::Deleted;
         }
@@ -118,14 +132,14 @@ pub(crate) fn plan_single_archive_removal(
     Err(Error::new(Kind::Usage, message).with_nothing_deleted())
 }
 
-fn plan_prune_with_policy(
+pub(super) fn plan_prune_with_policy(
     session: &Session,
     request: &PruneRequest,
     policy: Option<&Policy>,
+    mut stock: DestinationContents,
     now: Timestamp,
 ) -> Result<PrunePlan> {
-    let mut stock = DestinationContents::read(session, &request.from)?;
-    let needed = archives_needed_for_restore(session, &stock)?;
+    let needed = archives_needed_for_restore(session, &stock, None)?;
     if let Some(others) = request
         .scope
         .cluster
@@ -150,9 +164,37 @@ fn plan_prune_with_policy(
     }
     let leftovers = catalog::leftovers(listing.names.keys().map(String::as_str));
     check_keep_tags_exist(session, request, &listing)?;
+
+    let mut marks: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for file in unmarked_retries(&stock, &listing, now) {
+        let mark = catalog::REPEATED.name(&file);
+        // The policy already counts with the mark that the prune will write.
+        listing.names.insert(mark.clone(), 0);
+        marks.entry(file).or_default().push(mark);
+    }
     let mut fates = fates_by_policy(session, &*storage, policy, &listing, &needed, now);
+    let mut with_last_copies = fates.clone();
+    if policy.is_some() {
+        keep_last_copies(&stock, &listing, now, &mut with_last_copies);
+    }
+    let has_last_copies = with_last_copies != fates;
     keep_needed_holders(&stock, &listing, &mut fates)?;
-    let verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
+    if has_last_copies {
+        keep_needed_holders(&stock, &listing, &mut with_last_copies)?;
+        for file in spare_archives(&listing, with_last_copies, &mut fates) {
+            let mark = catalog::SPARED.name(file);
+            if !listing.names.contains_key(&mark) {
+                marks.entry(file.to_owned()).or_default().push(mark);
+            }
+        }
+    }
+
+    let mut verdicts = decide_final_fates(session, &*storage, request, fates, listing, now)?;
+    for verdict in verdicts.iter_mut().filter(|it| it.fate != Fate::Deleted) {
+        verdict.new_marks = marks
+            .remove(&verdict.archived.entry.file)
+            .unwrap_or_default();
+    }
     if verdicts.iter().any(|verdict| verdict.fate == Fate::Deleted) {
         storage.check_permitted()?;
     }
@@ -160,6 +202,41 @@ fn plan_prune_with_policy(
         verdicts,
         leftovers,
     })
+}
+
+/// Changes `fates` so that they also keep what `with_last_copies` keeps. Returns the names of the archives that stay
+/// only for that reason: the last copies, their holders and their bases.
+fn spare_archives<'a>(
+    listing: &'a Listing,
+    mut with_last_copies: Vec<Fate>,
+    fates: &mut [Fate],
+) -> Vec<&'a str> {
+    keep_bases(listing, fates);
+    keep_bases(listing, &mut with_last_copies);
+    let mut spared = Vec::new();
+    for (at, fate) in with_last_copies.into_iter().enumerate() {
+        if fates[at] == Fate::Deleted && fate != Fate::Deleted {
+            fates[at] = fate;
+            spared.push(listing.archives[at].entry.file.as_str());
+        }
+    }
+    spared
+}
+
+/// Changes `fates` so that the bases of the differentials that stay are kept, too.
+fn keep_bases(listing: &Listing, fates: &mut [Fate]) {
+    let judged = listing.archives.iter().zip(fates.iter());
+    let deleted = judged.filter(|(_, fate)| **fate == Fate::Deleted);
+    let deleted = BTreeSet::from_iter(deleted.map(|(archived, _)| archived.entry.file.as_str()));
+    let bases =
+        protected::bases_needed_by_differentials(&listing.outlines, &listing.unreadable, &deleted);
+    for (archived, fate) in listing.archives.iter().zip(fates) {
+        if let Some(dependant) = bases.get(archived.entry.file.as_str())
+            && *fate == Fate::Deleted
+        {
+            *fate = Fate::Needed(format!("the base of `{dependant}`"));
+        }
+    }
 }
 
 /// Warns of each `--keep-tag` that no judged archive has. Fails if no tag matches and the policy has no other rule,
@@ -226,7 +303,7 @@ fn fates_by_policy(
         }
         for group in GroupHistory::for_all_groups(listing, storage, now) {
             group.warn_of_shared_cluster_name(session);
-            let mut held = group.protected_archives(session);
+            let mut held = group.protected_archives();
             for places in group.interchangeable_archive_lists() {
                 mark_kept_by_policy(listing, &places, policy, &mut fates);
                 held.extend(protected::kept_against_key_loss(
@@ -293,12 +370,7 @@ fn decide_final_fates(
     listing: Listing,
     now: Timestamp,
 ) -> Result<Vec<Verdict>> {
-    let Listing {
-        archives,
-        outlines,
-        unreadable,
-        ..
-    } = listing;
+    let archives = &listing.archives;
     let jobs = UnfinishedJobs::read(session)?;
     let used = catalog::used(storage)?;
     for (archived, fate) in archives.iter().zip(&mut fates) {
@@ -317,30 +389,19 @@ fn decide_final_fates(
         }
     }
 
-    keep_locked_archives(storage, &archives, &mut fates, now)?;
+    keep_locked_archives(storage, archives, &mut fates, now)?;
+    keep_bases(&listing, &mut fates);
 
-    let deleted = archives
-        .iter()
-        .zip(&fates)
-        .filter(|(_, fate)| **fate == Fate::Deleted);
-    let bases = protected::bases_needed_by_differentials(
-        &outlines,
-        &unreadable,
-        &deleted
-            .map(|(archived, _)| archived.entry.file.as_str())
-            .collect(),
-    );
-    for (archived, fate) in archives.iter().zip(&mut fates) {
-        if let Some(dependant) = bases.get(archived.entry.file.as_str())
-            && *fate == Fate::Deleted
-        {
-            *fate = Fate::Needed(format!("the base of `{dependant}`"));
-        }
-    }
-
-    let verdicts = archives.into_iter().zip(fates);
-    Ok(verdicts
-        .map(|(archived, fate)| Verdict { archived, fate })
+    let verdict = |(archived, fate)| Verdict {
+        archived,
+        fate,
+        new_marks: Vec::new(),
+    };
+    Ok(listing
+        .archives
+        .into_iter()
+        .zip(fates)
+        .map(verdict)
         .collect())
 }
 

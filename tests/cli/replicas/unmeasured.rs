@@ -1,7 +1,14 @@
 //! Servers that give no count of the majority. Through one address, nobody can tell what a replica lacks.
 
+use std::sync::Arc;
+
+use elysiactl::api::{Codec, Format};
+use elysiactl::model::Definition;
+use elysiactl::testing::archive::{Contents, Ending, Header, SinkOptions, UnfinishedArchive};
+use elysiactl::testing::storage::Local;
+use support::program::{Exit, Moment, World};
+
 use super::{Cluster, Setup, USUAL, WITHOUT_GRAPHQL};
-use support::program::{Exit, Moment};
 
 const OLD: Setup = Setup {
     version: "1.32.0",
@@ -62,16 +69,36 @@ fn fail_fast_saves_the_collections_after_an_unmeasured_one() {
     assert_eq!(cluster.world.archives("backups").len(), 2);
 }
 
+/// Writes an empty, unmeasured archive of `collection` from this day of January 2020, and returns its name.
+fn add_earlier_night(world: &World, collection: &str, day: u8) -> String {
+    let started = format!("2020-01-{day:02}T02:00:00Z").parse().unwrap();
+    let definition = Definition::parse(format!(r#"{{"class":"{collection}"}}"#)).unwrap();
+    let mut header = Header::new(definition, Contents::Full, started).unwrap();
+    header.options.cluster = world.sandbox.url();
+    let ending = Ending {
+        finished: started,
+        notes: vec!["unmeasured replicas: unproven".to_owned()],
+        ..Ending::default()
+    };
+    std::fs::create_dir_all(world.at("backups")).unwrap();
+    let storage = Arc::new(Local::at(world.at("backups")));
+    let archive = UnfinishedArchive::new(storage, header, Format::Json, Codec::None);
+    archive.create(SinkOptions::default()).unwrap();
+    archive.seal(&[], &ending, true).unwrap();
+    let name = archive.name().to_owned();
+    archive.publish().unwrap();
+    name
+}
+
 #[test]
 #[ignore = "thorough"]
 fn retention_counts_unmeasured_archives() {
     let world = Cluster::new(OLD).world;
-    for night in 1..=4 {
-        let backup = "col backup Article --keep-last 2 --verify --resume";
-        world.run(backup).exits(Exit::Incomplete);
-        assert_eq!(world.archives("backups").len(), night.min(2));
-        world.pass_hours(24);
-    }
+    let nights = [1, 2, 3].map(|day| add_earlier_night(&world, "Article", day));
+    let backup = "col backup Article --keep-last 2 --verify --resume";
+    world.run(backup).exits(Exit::Incomplete);
+    let kept = world.archives("backups");
+    assert_eq!((kept.len(), &kept[0]), (2, &nights[2]));
 }
 
 /// An old cluster with the further collection `Note`, which has one replica.
@@ -95,19 +122,17 @@ fn each_unmeasured_backup_of_a_frequent_schedule_is_a_run_of_its_own() {
 }
 
 #[test]
-#[ignore = "thorough"]
-fn the_retries_of_an_unmeasured_backup_do_not_push_out_an_earlier_night() {
-    for collections in ["--all", "Article"] {
+fn retries_on_other_machines_do_not_push_out_an_earlier_night() {
+    for (selection, collection) in [("--all", "Note"), ("Article", "Article")] {
         let world = with_notes().world;
-        let backup = format!("col backup {collections} --keep-last 2 --verify --resume");
-        world.run(&backup).exits(Exit::Incomplete);
-        let first_night = world.archives("backups");
-        world.pass_hours(24);
-        for _ in 0..4 {
+        let night = add_earlier_night(&world, collection, 1);
+        for nth in 0..2 {
+            let flags =
+                format!("--keep-last 2 --verify --resume --state-dir pod{nth} --note {nth}");
+            let backup = format!("col backup {selection} {flags}");
             world.run(&backup).exits(Exit::Incomplete);
         }
-        let kept = world.archives("backups");
-        assert!(first_night.iter().all(|it| kept.contains(it)), "{kept:?}");
+        assert!(world.archives("backups").contains(&night), "{selection}");
     }
 }
 
@@ -120,19 +145,13 @@ fn an_unmeasured_backup_is_no_retry_of_one_of_another_collection() {
     cluster.store().create(&definition).unwrap();
     cluster.store().fill("Note", 5, 4, 1);
     let world = &cluster.world;
-    let back_up = |name: &str| {
+    let nights = [1, 2].map(|day| add_earlier_night(world, "Note", day));
+    for name in ["Article", "Note", "Note", "Note"] {
         let backup = format!("col backup {name} --keep-last 2 --verify --resume");
         world.run(&backup).exits(Exit::Incomplete);
-    };
-    back_up("Article");
-    back_up("Note");
-    let first_night = world.archives("backups");
-    world.pass_hours(24);
-    for name in ["Article", "Note", "Note", "Note"] {
-        back_up(name);
     }
     let kept = world.archives("backups");
-    assert!(first_night.iter().all(|it| kept.contains(it)), "{kept:?}");
+    assert_eq!(nights.map(|it| kept.contains(&it)), [false, true]);
 }
 
 #[test]

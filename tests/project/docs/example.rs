@@ -116,7 +116,10 @@ fn the_example_refuses_what_it_cannot_restore_before_it_writes() {
         ("Article --format jsonl --skip-vectors", "without vectors"),
         ("Article --format jsonl --differential", "the base"),
         ("Article --format jsonl --differential", "a differential"),
-        ("Article --format jsonl --encrypt-to @pub", "encrypted"),
+        (
+            "Article --format jsonl --encrypt-to @pub -o sealed",
+            "encrypted",
+        ),
         ("Shop --format jsonl --skip-inactive", "has skipped"),
         ("Review --format jsonl", "multi-vectors"),
         ("Chain --format jsonl", "refers to itself"),

@@ -29,6 +29,11 @@ fn a_released_unmeasured_archive_counts_for_retention_but_its_restore_is_incompl
     world
         .run("backups prune --from vault --keep-last 1 --force")
         .succeeds();
+    // The second archive began seconds after the first, and so is its retry.
+    assert_eq!(world.archives("vault").len(), 2);
+    world
+        .run("backups prune --from vault --keep-daily 1 --force")
+        .succeeds();
     assert_eq!(world.archives("vault").len(), 1);
     world
         .run("col restore --from vault --latest Article --name Copy --replication-factor 1")

@@ -23,6 +23,7 @@ use crate::archive::layout::{
     UnitWriter,
 };
 use crate::archive::trailer::{self, Frame, KeyText, Trailer, hex};
+use crate::archive::vector_hashes;
 use crate::archive::workspace::{DifferentialListKind, Workspace};
 use crate::error::{Error, Kind, Result};
 use crate::format::{Codec, Digest, Tallies};
@@ -266,6 +267,14 @@ impl Version2Layout {
             workspace.save_trailer_and_changes(&contents.state, changes)?;
         }
 
+        let mut outline = opening::public_trailer(&contents.state, files.all, features);
+        // Otherwise `metadata.json` shows the vectors.
+        let at_end = end.ending.definition_at_end.as_ref();
+        if features.encryption.is_some() || at_end.is_some() {
+            let note = vector_hashes::note(at_end.unwrap_or(&header.definition))?;
+            outline.notes.push(note);
+        }
+
         // The manifest completes the archive, so it is written last.
         let manifest = to_bytes(&Manifest {
             version: VERSION_2.to_owned(),
@@ -274,7 +283,7 @@ impl Version2Layout {
             contents: path,
             index,
             changes,
-            outline: opening::public_trailer(&contents.state, files.all, features),
+            outline,
         })?;
 
         let body = &manifest[..manifest.len() - 1];
