@@ -9,7 +9,9 @@
 //! | `.NAME.verified.json` | when an archive was verified, and the result |
 //! | `.NAME.drilled.json` | when an archive was drilled (restored as a test), and the result |
 //! | `.NAME.accepted` | that somebody has accepted the loss of what only this archive holds |
-//! | `.NAME.repeated` | that the backup run of an archive had already saved the same collection |
+//! | `.NAME.released` | that an archive does not take the place of a later one whose loss is accepted |
+//! | `.NAME.spared` | that an archive stays only as a last copy, and so shows no loss of objects |
+//! | `.NAME.repeated` | that the run of an archive, or a failed backup just before it, had saved the same collection |
 //! | `.NAME.awaited` | which tenants a restore of this archive has left missing |
 //! | `.NAME.summary.json` | what a listing needs of an archive with many tenants; only a cache |
 //! | `.COLLECTION_ID.restored` | which tenants a restore has changed |
@@ -40,6 +42,7 @@ mod fuzz_tests;
 mod hidden_file;
 mod history_key;
 mod holdings;
+mod last_copies;
 mod loss_onset;
 mod losses;
 mod naming;
@@ -49,6 +52,7 @@ mod removal;
 mod restore_mark;
 mod restore_point;
 mod retention;
+pub(crate) mod retries;
 mod runs;
 mod saved_access;
 mod sources;
@@ -61,8 +65,9 @@ pub(crate) use access_summary::AccessSummary;
 pub(crate) use awaited::{AWAITED, AwaitedTenantsMark};
 pub use cache::{cached, remember};
 pub(crate) use choice::{
-    Absence, Choice, CollectionChoice, LossCause, Lost, MAX_FALLBACK_SECONDS, Obstacle, Traces,
-    choose_archives_for_each_server, choose_archives_to_restore, order_in_archive_name,
+    Absence, Choice, CollectionChoice, Expected, Gap, LossCause, Lost, MAX_FALLBACK_SECONDS,
+    Obstacle, Traces, choose_archives_for_each_server, choose_archives_to_restore,
+    order_in_archive_name,
 };
 pub use deletion_mark::leftovers;
 pub(crate) use deletion_mark::{archive_exists, deletion_mark_name};
@@ -77,6 +82,7 @@ pub(crate) use hidden_file::{
     ACCEPTED, ENCRYPTED_ENDING, HiddenFile, LEASE, REJECTS, REPEATED, REPORT, SUMMARY,
     hidden_file_name, hidden_prefix,
 };
+pub(crate) use hidden_file::{RELEASED, SPARED};
 pub(crate) use history_key::{HistoryKey, counts_for_cluster, noun_for_clusters};
 pub(crate) use holdings::{AliasesAndReferences, CatalogArchive, Condition, Holdings};
 pub(crate) use loss_onset::TenantsByArchive;
@@ -94,7 +100,7 @@ pub(crate) use restore_mark::{RestoreMark, TenantsFromArchive, was_backup_made_a
 pub(crate) use restore_point::RestorePointRole;
 pub use retention::{Candidate, Policy, Reason};
 pub(crate) use runs::{RunEnd, RunFiles, RunMember, RunRecord, runs_not_superseded};
-pub(crate) use saved_access::archives_of_vanished_access;
+pub(crate) use saved_access::{archives_of_vanished_access, last_run_with_access};
 pub(crate) use sources::ArchivesBySource;
 pub(crate) use tenant_hash::TenantHash;
 pub(crate) use tenants::{TenantSearch, TenantsOfArchive};

@@ -25,7 +25,8 @@ mod status;
 pub(crate) use access::alone::{SavedAccess, restore_access_only};
 pub(crate) use access::limits::warn_of_left_out_access;
 pub(crate) use access::losses::command_adding_omitted_access;
-pub(crate) use access::{AccessDifferences, can_read_access};
+pub(crate) use access::omitted::omitted_access_warning;
+pub(crate) use access::{AccessDifferences, ImpliedAccess};
 pub use backup::put_beside_archive;
 pub(crate) use backup::{
     check_destination_not_vanished, check_destination_of_profile, mark_as_backup_destination,

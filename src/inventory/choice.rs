@@ -2,18 +2,21 @@
 //!
 //! The user is told whenever a collection is left out or taken from another time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use jiff::Timestamp;
 
-use crate::catalog::{self, Absence, Choice, CollectionChoice, Condition, RunMember};
+use crate::catalog::{
+    self, Absence, Choice, CollectionChoice, Condition, Expected, Gap, RunMember,
+};
 use crate::error::{Error, Kind, Result};
 use crate::inventory::archived::Status;
 use crate::inventory::chooser::{
     ArchiveChoice, Chooser, ChosenArchives, Paths, WantedState, cluster_choice_hint,
     nothing_selected_error,
 };
+use crate::inventory::freshness::is_awaiting_running_backup;
 use crate::inventory::listing::no_archives_error;
 use crate::inventory::loss::outdated_archives;
 use crate::inventory::replacement::Replacement;
@@ -22,7 +25,7 @@ use crate::inventory::stand_ins::StandIns;
 use crate::inventory::stock::DestinationContents;
 use crate::inventory::{describe_run_briefly, format_to_minute, record};
 use crate::model::{Selector, is_meant};
-use crate::printed::{self, PrintedCommand, Verb};
+use crate::printed::{self, Flag, PrintedCommand, Verb};
 use crate::session::Session;
 
 /// Chooses one archive for each collection. Blocks while it reads the destination.
@@ -61,10 +64,15 @@ pub(crate) fn choose_archives(
             .chain([entry.collection.as_str()]);
         names.any(|name| selector.selects(name))
     })?;
+    stock.load_aliases_for_unknown_names(until, selector.names.iter().map(String::as_str))?;
     let own = wanted.own_server.as_deref();
     let own = own.filter(|it| stock.holdings.servers().contains(it));
     let server = wanted.scope.cluster.as_deref().or(own);
-    let then = until.map(|time| stock.holdings.snapshot_at_earlier_time(time));
+    let then = until.map(|time| {
+        let mut then = stock.holdings.snapshot_at_earlier_time(time);
+        then.reported = stock.reported_last_archives(&then, until);
+        then
+    });
     let holdings = then.as_ref().unwrap_or(&stock.holdings);
 
     let chooser = Chooser {
@@ -82,10 +90,13 @@ pub(crate) fn choose_archives(
         flags_for_left_out: &wanted.flags_for_left_out,
         is_for_drill: wanted.is_for_drill,
     };
-    chooser.warn_of_unmatched_excludes();
+    let unmatched_excludes = chooser.warn_of_unmatched_excludes();
     chooser.warn_of_narrowly_excluded_backup();
 
-    let mut chosen = ChosenArchives::default();
+    let mut chosen = ChosenArchives {
+        unmatched_excludes,
+        ..ChosenArchives::default()
+    };
     let paths = match &wanted.point {
         WantedState::Everything(_) => chooser.choose_archives_of_server(&mut chosen),
         point => chooser
@@ -129,12 +140,13 @@ pub(crate) fn choose_archives(
 
 impl Chooser<'_> {
     /// Warns of each `--exclude` pattern that matches no collection, because a misspelled one would restore what was to
-    /// be left out.
-    fn warn_of_unmatched_excludes(&self) {
+    /// be left out. Returns those patterns.
+    fn warn_of_unmatched_excludes(&self) -> Vec<String> {
         let holdings = &self.stock.holdings;
         let members = holdings.runs.iter().flat_map(|run| &run.collections);
         let mut known = BTreeSet::from_iter(members.flat_map(RunMember::requested_and_saved_names));
-        for entry in holdings.archives.iter().map(|it| &it.entry) {
+        let entries = holdings.archives.iter().map(|it| &it.entry);
+        for entry in entries.chain(&holdings.reported) {
             known.extend(
                 entry
                     .alias_used_for_backup()
@@ -142,12 +154,13 @@ impl Chooser<'_> {
                     .chain([entry.collection.as_str()]),
             );
         }
-        for pattern in &self.selector.exclude {
-            if !known.iter().any(|name| is_meant(pattern, name)) {
-                let warning = format!("--exclude `{pattern}` matches no collection");
-                self.session.warn(&warning);
-            }
+        let mut unmatched = self.selector.exclude.clone();
+        unmatched.retain(|pattern| !known.iter().any(|name| is_meant(pattern, name)));
+        for pattern in &unmatched {
+            let warning = format!("--exclude `{pattern}` matches no collection");
+            self.session.warn(&warning);
         }
+        unmatched
     }
 
     /// Warns if a backup that started in the minute of `--at` is not used. Lists show only that minute, which as the
@@ -187,11 +200,16 @@ impl Chooser<'_> {
     /// since.
     fn choose_latest_archives(&self, result: &mut ChosenArchives) -> Result<Paths> {
         let mut names = BTreeSet::new();
-        let mut unsaved = Vec::new();
+        let mut gaps = BTreeMap::new();
         for choice in &self.choices {
-            for (name, chosen) in choice.selected_collections(&self.selector) {
-                if chosen.archives.is_empty() {
-                    unsaved.push(chosen);
+            for Expected { name, chosen, gap } in choice.expected_collections(&self.selector) {
+                if let Some(gap) = gap
+                    && chosen.archives.is_empty()
+                {
+                    if !(self.is_for_drill && is_awaiting_running_backup(self.session, choice, gap))
+                    {
+                        gaps.insert(name, (choice, gap));
+                    }
                 } else if self.is_deleted_and_lost(name, chosen) {
                     continue;
                 } else if !(self.selector.all && choice.has_name_moved(chosen)) {
@@ -237,27 +255,40 @@ impl Chooser<'_> {
             paths.insert(name.to_owned(), path);
         }
 
-        for chosen in unsaved
-            .iter()
-            .filter(|it| !paths.contains_key(it.collection))
-        {
-            let run = chosen.expected_by.map(|at| &self.holdings.runs[at]);
-            let lacks = |it: &RunMember| it.archive.is_none();
-            if let Some(run) = run.filter(|it| {
-                it.end.is_some() && it.find_collection(chosen.collection).is_some_and(lacks)
-            }) {
-                self.session.warn(&format!(
-                    "`{}` is not restored: {} did not save it, and it has no archive",
-                    chosen.collection,
-                    describe_run_briefly(run)
-                ));
+        gaps.retain(|name, _| !paths.contains_key(*name));
+        for (name, (choice, gap)) in gaps {
+            let mut error = self.gap_error(choice, name, gap);
+            if !self.is_for_drill && matches!(gap, Gap::NotSaved(_)) {
+                error = error.with_kind(Kind::NotFound);
             }
-            let error = self.only_archive_missing_error(chosen);
-            result
-                .held
-                .extend(error.map(|it| (chosen.collection.to_owned(), it)));
+            result.held.push((name.to_owned(), error));
         }
         Ok(paths)
+    }
+
+    /// The error for the expected collection `name`, whose last archive is missing or was never written. Its hint
+    /// offers the running command without that collection.
+    pub(super) fn gap_error(&self, choice: &Choice<'_>, name: &str, gap: Gap<'_>) -> Error {
+        let mut without = PrintedCommand::same().with([Flag::Exclude(name.to_owned())]);
+        if !self.is_for_drill {
+            // The other collections are restored by then.
+            without = without.resuming();
+        }
+        let has_others = self.choices.iter().any(|choice| {
+            let expected = choice.expected_collections(&self.selector);
+            expected.iter().any(|it| it.chosen.collection != name)
+        });
+        let Some(until) = self.until else {
+            let without = has_others.then_some(without);
+            return self.stock.gap_error(choice, name, gap, without);
+        };
+        // The collection may have later archives, so it must not be retired.
+        let message = format!("there is no complete archive of `{name}` from before {until}");
+        let mut hint = format!("`{}` lists its archives", printed::backups_ls());
+        if has_others {
+            hint += &format!("; to do without it, run `{without}`");
+        }
+        Error::new(Kind::NotFound, message).with_hint(hint)
     }
 
     /// True if a drill has the collection `name` only because it takes all collections, or by a pattern.
@@ -276,23 +307,6 @@ impl Chooser<'_> {
             && matches!(chosen.absence, Some(Absence::Deleted { .. }))
             && chosen.newest.is_none()
             && chosen.archives.iter().any(is_damaged)
-    }
-
-    /// The error for a collection without archives, if the last run has saved it and only the report is left.
-    fn only_archive_missing_error(&self, chosen: &CollectionChoice<'_>) -> Option<Error> {
-        let name = chosen.collection;
-        let run = &self.holdings.runs[chosen.expected_by?];
-        let file = &run.find_collection(name)?.archive.as_ref()?.file;
-        let names = &self.stock.listing.names;
-        let is_lost = self.stock.listing.has_report(file)
-            && !names.contains_key(file)
-            && !names.contains_key(&catalog::deletion_mark_name(file));
-        is_lost.then(|| {
-            let message = format!("`{file}`, the only archive of `{name}`, is missing");
-            Error::new(Kind::Difference, message).with_hint(format!(
-                "bring its files back, back `{name}` up again, or pass --exclude {name}"
-            ))
-        })
     }
 
     fn latest_archive_index(&self, name: &str) -> Result<usize> {

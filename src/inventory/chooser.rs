@@ -76,6 +76,8 @@ pub(crate) struct ChosenArchives {
     pub outdated: BTreeSet<PathBuf>,
     /// The collections that are not restored until the user has made a decision, each with the error that asks for it.
     pub held: Vec<(String, Error)>,
+    /// The names and patterns of `--exclude` that match no saved collection.
+    pub unmatched_excludes: Vec<String>,
     /// The warnings about collections that are not restored.
     pub warnings: Vec<String>,
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::catalog::{
-    self, Absence, Choice, CollectionChoice, is_far_in_future, runs_not_superseded,
+    self, Absence, Choice, CollectionChoice, Gap, MAX_FALLBACK_SECONDS, is_far_in_future,
+    runs_not_superseded,
 };
 use crate::error::{Error, Kind, Result};
 use crate::inventory::archived::Archived;
@@ -63,7 +64,8 @@ pub(crate) fn check_fresh(
     max_age: Duration,
     now: Timestamp,
 ) -> Result<Vec<Freshness>> {
-    let stock = DestinationContents::read(session, from)?;
+    let mut stock = DestinationContents::read_for_choice(session, from)?;
+    stock.load_aliases_for_unknown_names(None, scope.collections.iter().map(String::as_str))?;
     let holdings = &stock.holdings;
     stock.listing.warn_of_unusable_archives(session);
     if holdings.archives.is_empty() && holdings.runs.is_empty() && scope.collections.is_empty() {
@@ -195,14 +197,21 @@ pub(super) fn judge_collection_freshness(
         }
     }
 
-    // A collection that only an old run has saved is not expected, because its archives may have been retired.
-    let is_expected = |(name, chosen): &&(&str, &CollectionChoice<'_>)| {
-        chosen.expected_by.map(|at| &runs[at]).is_none_or(|run| {
-            is_recent(run.started)
-                || run
-                    .find_collection(name)
-                    .is_some_and(|it| it.archive.is_none())
-        })
+    let everything = Selector {
+        all: true,
+        ..Selector::default()
+    };
+    let expected = choice.expected_collections(&everything);
+    let expected = BTreeSet::from_iter(expected.iter().map(|it| it.chosen.collection));
+    // The check also judges the runs: a recent one must have left its archives, and none may name a wrong collection.
+    let is_checked = |(name, chosen): &&(&str, &CollectionChoice<'_>)| {
+        expected.contains(chosen.collection)
+            || chosen.expected_by.map(|at| &runs[at]).is_some_and(|run| {
+                is_recent(run.started)
+                    || run
+                        .find_collection(name)
+                        .is_some_and(|it| it.archive.is_none())
+            })
     };
 
     let judge = |(name, chosen): &(&str, &CollectionChoice<'_>)| {
@@ -220,8 +229,9 @@ pub(super) fn judge_collection_freshness(
                 .is_none_or(|at| holdings.timeline.is_archive_older_than_run(at, **run))
         });
         let last = chosen.newest.map(|at| stock.listing.archives[at].clone());
-        let names_server =
-            !chosen.meant_by.is_empty() || entries().any(|it| !it.cluster.is_empty());
+        let names_server = !chosen.meant_by.is_empty()
+            || chosen.reported_loss.is_some()
+            || entries().any(|it| !it.cluster.is_empty());
 
         Freshness {
             archived: entries().map(|it| it.collection.clone()).collect(),
@@ -236,7 +246,22 @@ pub(super) fn judge_collection_freshness(
             last,
         }
     };
-    Ok(selected.iter().filter(is_expected).map(judge).collect())
+    Ok(selected.iter().filter(is_checked).map(judge).collect())
+}
+
+/// True if the `gap` only means that a run which may still be working has not come to its collection yet. That fails no
+/// check of the archives.
+pub(super) fn is_awaiting_running_backup(
+    session: &Session,
+    choice: &Choice<'_>,
+    gap: Gap<'_>,
+) -> bool {
+    let Gap::NotSaved(run) = gap else {
+        return false;
+    };
+    let longest = Duration::from_secs(MAX_FALLBACK_SECONDS.unsigned_abs());
+    let is_recent = |start| is_within_max_age(start, longest, Timestamp::now());
+    !ended_or_abandoned_runs(session, choice, is_recent).contains(&run)
 }
 
 /// Returns the indexes of the runs that will save nothing more unless they are resumed. A run without a recorded end

@@ -6,12 +6,14 @@
 use std::path::{Path, PathBuf};
 
 use crate::archive::short_name;
-use crate::catalog::{self, Choice, Obstacle, split_collection_from_archive_name};
+use crate::catalog::{self, Choice, Expected, Gap, split_collection_from_archive_name};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::inventory::archived::Archived;
+use crate::inventory::expected::as_loss_of_last_archive;
+use crate::inventory::freshness::is_awaiting_running_backup;
 use crate::inventory::listing::{no_archives_error, unknown_collection_error};
 use crate::inventory::newer_archives::skipped_newer_archive_warnings;
-use crate::inventory::stand_ins::{OlderCopy, StandIns, as_loss_of_last_archive};
+use crate::inventory::stand_ins::{OlderCopy, StandIns};
 use crate::inventory::stock::DestinationContents;
 use crate::model::{CollectionName, Selector, closest, is_meant};
 use crate::session::Session;
@@ -100,6 +102,7 @@ impl DestinationContents {
     /// Records in the `error` about a collection without archives which one the user may have meant. The command
     /// decides whether to suggest it.
     fn with_similar_name(&self, error: Error, typed: &str) -> Error {
+        let error = self.listing.mention_hidden_aliases(error);
         let files = self.listing.names.keys().filter(|it| !it.starts_with('.'));
         let collections = files
             .filter_map(|it| split_collection_from_archive_name(it))
@@ -138,7 +141,9 @@ pub(crate) fn find_archives_and_stand_ins(
     from: &Path,
     wanted: &[String],
 ) -> Result<(Vec<PathBuf>, StandIns)> {
-    let stock = DestinationContents::read_for_choice(session, from)?;
+    let mut stock = DestinationContents::read_for_choice(session, from)?;
+    let latest = wanted.iter().filter_map(|it| it.strip_prefix("latest:"));
+    stock.load_aliases_for_unknown_names(None, latest)?;
     stock.listing.warn_of_unusable_archives(session);
     let explain = |it| stock.listing.hint_at_unlisted(&*stock.storage, it);
     stock
@@ -163,7 +168,8 @@ pub(crate) fn find_exactly_with_stand_ins(
     from: &Path,
     word: &str,
 ) -> Result<(Option<PathBuf>, StandIns)> {
-    let stock = DestinationContents::read_for_choice(session, from)?;
+    let mut stock = DestinationContents::read_for_choice(session, from)?;
+    stock.load_aliases_for_unknown_names(None, word.strip_prefix("latest:"))?;
     let mut stand_ins = StandIns::default();
     let is_latest = word == "latest" || word.starts_with("latest:");
     let is_named = |it: &Archived| it.entry.id == word || it.entry.file == word;
@@ -176,7 +182,8 @@ pub(crate) fn find_exactly_with_stand_ins(
 
 /// Finds the archive that a user names by id, by file name or as `latest`, and returns it with its path.
 pub fn show_archive(session: &Session, from: &Path, wanted: &str) -> Result<(Archived, PathBuf)> {
-    let stock = DestinationContents::read(session, from)?;
+    let mut stock = DestinationContents::read(session, from)?;
+    stock.load_aliases_for_unknown_names(None, wanted.strip_prefix("latest:"))?;
     stock.listing.warn_of_unusable_archives(session);
     let found = stock.find_named_archive(session, wanted)?;
     Ok((found.clone(), stock.storage.path(&found.entry.file)))
@@ -198,27 +205,28 @@ pub(crate) fn find_newest_archives(session: &Session, from: &Path) -> Result<New
     stock.listing.warn_of_unusable_archives(session);
     let mut newest = NewestArchives::default();
     let choices = catalog::choose_archives_for_each_server(&stock.holdings);
-    let all = choices
-        .iter()
-        .flat_map(|choice| choice.collections.values().map(move |it| (choice, it)));
-    for (choice, chosen) in all {
+    let everything = Selector {
+        all: true,
+        ..Selector::default()
+    };
+    let all = choices.iter().flat_map(|choice| {
+        let expected = choice.expected_collections(&everything);
+        expected.into_iter().map(move |it| (choice, it))
+    });
+    for (choice, Expected { chosen, gap, .. }) in all {
         let name = chosen.collection.to_owned();
-        let Some(last) = chosen
-            .archives
-            .last()
-            .map(|at| &stock.holdings.archives[*at])
-        else {
-            // An archive that is lost fails the check, but one that was never written does not.
-            if choice.obstacle_to_restore(chosen) == Some(Obstacle::NoArchive) {
-                let error = Error::new(Kind::NotFound, format!("there is no archive of `{name}`"));
-                let names = std::slice::from_ref(&name);
-                let error = as_loss_of_last_archive(session, from, names, error);
-                if error.kind() == Kind::Difference {
-                    newest.failures.push((name, error));
-                }
-            }
+        if let Some(gap) = gap
+            && gap != Gap::Unusable
+            && !is_awaiting_running_backup(session, choice, gap)
+        {
+            let error = stock.gap_error(choice, &name, gap, None);
+            newest.failures.push((name, error));
+            continue;
+        }
+        let Some(last) = chosen.archives.last() else {
             continue;
         };
+        let last = &stock.holdings.archives[*last];
         let word = format!("latest:{name}");
         let entry = match stock.find_and_judge_named_archive(session, &word, &mut newest.stand_ins)
         {

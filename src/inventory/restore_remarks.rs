@@ -81,7 +81,7 @@ impl Chooser<'_> {
                 let mut older =
                     older.filter(|it| !(it.is_deleted_since && self.is_drilled_unnamed(name)));
                 if older.is_none() && is_everything && chosen.newest != Some(place) {
-                    older = self.older_copy_beside_stand_in(choice, place);
+                    older = self.older_copy_beside_stand_in(choice, chosen, place);
                 }
                 stand_ins
                     .older_copies
@@ -128,22 +128,31 @@ impl Chooser<'_> {
 
     /// Describes the archive at index `place`, which is taken instead of a newer one to keep references consistent, if
     /// the cause is that another collection of its run has lost its newest archive.
-    fn older_copy_beside_stand_in(&self, choice: &Choice<'_>, place: usize) -> Option<OlderCopy> {
-        let timeline = &self.holdings.timeline;
+    fn older_copy_beside_stand_in(
+        &self,
+        choice: &Choice<'_>,
+        chosen: &CollectionChoice<'_>,
+        place: usize,
+    ) -> Option<OlderCopy> {
+        let holdings = self.holdings;
+        let timeline = &holdings.timeline;
         let run = timeline.run_that_made_archive(place)?;
         let cause = choice.collections.values().find_map(|other| {
             let last = other.newest?;
-            let mut named = self.replacements.iter();
-            if timeline.run_that_made_archive(last) != Some(run)
-                || other.absence.is_some()
-                || named.any(|it| it.is_for_collection(other.collection))
-            {
+            if timeline.run_that_made_archive(last) != Some(run) || other.absence.is_some() {
                 return None;
             }
-            self.stock.older_copy(choice, other, last, self.until)
+            let older = self.stock.older_copy(choice, other, last, self.until)?;
+            // Who names the incomplete archive has not chosen to go back to the earlier run.
+            let mut named = self.replacements.iter();
+            let is_accepted = named
+                .any(|it| it.is_for_collection(other.collection) && it.entry.file != older.lost);
+            (!is_accepted).then_some(older)
         })?;
+        let newest = cause.newer.as_ref().and(chosen.newest);
         Some(OlderCopy {
-            taken: self.holdings.entry_of_archive(place).clone(),
+            taken: holdings.entry_of_archive(place).clone(),
+            newer: newest.map(|at| holdings.entry_of_archive(at).file.clone()),
             ..cause
         })
     }

@@ -10,17 +10,15 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::archive::{Archive, short_name};
+use crate::archive::Archive;
 use crate::catalog::{
-    self, Choice, CollectionChoice, Condition, Entry, LEASE, LossCause, Lost, REPORT, RunRecord,
-    Traces, order_in_archive_name, split_collection_from_archive_name,
+    self, Choice, CollectionChoice, Entry, LEASE, LossCause, Lost, REPORT, RunRecord, Traces,
+    order_in_archive_name, split_collection_from_archive_name,
 };
-use crate::error::{Error, Kind, Remedy, Result};
+use crate::error::Result;
 use crate::inventory::archived::{describe_backup_filters, timestamp_in_archive_name};
 use crate::inventory::listing::Listing;
 use crate::inventory::stock::DestinationContents;
-use crate::model::is_meant;
-use crate::printed::{self, PrintedCommand, Verb};
 use crate::retry::pause_before_second_reading;
 use crate::session::Session;
 use crate::storage::small_file::{read_bytes, read_json_if_valid};
@@ -50,6 +48,8 @@ pub(crate) struct OlderCopy {
     /// The name of the lost archive.
     pub lost: String,
     pub cause: LossCause,
+    /// If the lost archive is only incomplete: the name of the newer archive of this collection that the user may choose.
+    pub newer: Option<String>,
     /// True if a backup after the lost one has found the collection deleted.
     pub is_deleted_since: bool,
 }
@@ -64,17 +64,22 @@ pub(crate) struct SharedName {
     pub is_in_doubt: bool,
 }
 
-/// The members of a backup's report that say whether `latest` would have meant its archive.
+/// The members of a backup's report that say what its archive was a backup of.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Report {
-    address: Option<String>,
-    exit_code: u8,
-    /// The number of objects that the backup could not read.
-    rejected: u64,
+pub(super) struct Report {
+    pub address: Option<String>,
+    started: serde_json::Value,
     /// The user's limits on the backup. Earlier releases do not report them.
     selection: String,
     notes: Vec<String>,
+}
+
+impl Report {
+    /// The start of the backup, which the name of its archive has only in whole seconds.
+    pub fn start(&self) -> Option<Timestamp> {
+        self.started.as_str()?.parse().ok()
+    }
 }
 
 impl fmt::Display for OlderCopy {
@@ -83,6 +88,7 @@ impl fmt::Display for OlderCopy {
             LossCause::Damaged | LossCause::Unreadable => "is damaged",
             LossCause::WithoutBase => "has lost its base",
             LossCause::Missing => "is missing",
+            LossCause::Incomplete => "is incomplete",
         };
         write!(f, "`{}` {fate}", self.lost)
     }
@@ -111,69 +117,17 @@ impl StandIns {
     }
 }
 
-/// Turns the `error` that no archive was found into a failed check, if a collection has lost its last archive at `from`.
-/// `names` has the collections that may be meant, or is empty if all are. Blocks while it reads the destination.
-pub(crate) fn as_loss_of_last_archive(
-    session: &Session,
-    from: &Path,
-    names: &[String],
-    error: Error,
-) -> Error {
-    if error.kind() != Kind::NotFound {
-        return error;
-    }
-    let Ok(stock) = DestinationContents::read(session, from) else {
-        return error;
-    };
-    let Some(file) = stock.lost_last_archive(names) else {
-        return error;
-    };
-    let message = format!("`{file}` is damaged or missing, and no older archive is left");
-    let loss = Error::new(Kind::Difference, message);
-    if error.remedy() == Some(&Remedy::PutArchiveBack) {
-        // That hint names the stopped job which waits for the archive.
-        return loss.with_hint_of(&error);
-    }
-    let path = printed::absolute(&stock.storage.path(file));
-    loss.with_hint(format!(
-        "put an undamaged copy in its place and run `{}`, or make a new backup",
-        PrintedCommand::of(Verb::Verify, path)
-    ))
-}
-
 impl DestinationContents {
-    /// A damaged or missing archive of a collection that has no usable one. `names` has the collections that may be
-    /// meant, or is empty if all are.
-    fn lost_last_archive(&self, names: &[String]) -> Option<&str> {
-        let listed = &self.listing.names;
-        let archives = &self.holdings.archives;
-        let is_lost = |file: &str| {
-            let Some((collection, _)) = split_collection_from_archive_name(file) else {
-                return false;
-            };
-            let is_named = |name: &String| is_meant(&short_name(name), collection);
-            let is_wanted = names.is_empty() || names.iter().any(is_named);
-            let mut usable = archives.iter().filter(|it| it.is_usable_for_restore());
-            if !is_wanted || usable.any(|it| short_name(&it.entry.collection) == collection) {
-                return false;
-            }
-            let is_damaged = archives.iter().any(|it| {
-                it.entry.file == file
-                    && matches!(it.condition, Condition::Damaged | Condition::Unreadable)
-            });
-            (is_damaged || !listed.contains_key(file))
-                && !listed.contains_key(&catalog::deletion_mark_name(file))
-                && !self.held_only_part(file, &self.read_report(file).unwrap_or_default())
-        };
-        let mut reported = listed
-            .keys()
-            .filter_map(|it| REPORT.stem_of(it.trim_end_matches(catalog::ENCRYPTED_ENDING)));
-        reported.rfind(|it| is_lost(it))
+    /// Like [`DestinationContents::read`], for a command that chooses archives. It also finds the collections whose last
+    /// archive is missing.
+    pub(super) fn read_for_choice(session: &Session, from: &Path) -> Result<Self> {
+        let mut stock = DestinationContents::read_and_confirm_missing(session, from)?;
+        stock.holdings.reported = stock.reported_last_archives(&stock.holdings, None);
+        Ok(stock)
     }
 
-    /// Like [`DestinationContents::read`], for a command that chooses archives. If an archive seems to be missing, the
-    /// destination is listed again, because one listing may be wrong.
-    pub(super) fn read_for_choice(session: &Session, from: &Path) -> Result<Self> {
+    /// Reads the destination, and lists it again if an archive seems to be missing, because one listing may be wrong.
+    fn read_and_confirm_missing(session: &Session, from: &Path) -> Result<Self> {
         let stock = DestinationContents::read(session, from)?;
         let unlisted = stock.unlisted_archives();
         if unlisted.is_empty() {
@@ -203,10 +157,7 @@ impl DestinationContents {
         let recorded = recorded.map(|it| it.file.as_str()).filter(|file| {
             position(*file).is_some_and(|(collection, order)| last.get(collection) < Some(&order))
         });
-        let reported = names
-            .keys()
-            .filter_map(|it| REPORT.stem_of(it.trim_end_matches(catalog::ENCRYPTED_ENDING)));
-        let all = recorded.chain(reported);
+        let all = recorded.chain(self.files_with_report());
         all.filter(|it| !names.contains_key(*it)).collect()
     }
 
@@ -237,11 +188,12 @@ impl DestinationContents {
         };
 
         let all = choice.lost_archives_after(chosen, taken, &traces, until);
-        let lost = all.iter().find(|it| self.may_have_been_usable(it, entry))?;
+        let lost = all.iter().find(|it| self.may_have_been_whole(it, entry))?;
         Some(OlderCopy {
             taken: entry.clone(),
             lost: lost.file.to_owned(),
             cause: lost.cause,
+            newer: (lost.cause == LossCause::Incomplete).then(|| lost.file.to_owned()),
             is_deleted_since: choice.is_deleted_after(chosen, lost),
         })
     }
@@ -265,22 +217,18 @@ impl DestinationContents {
         })
     }
 
-    /// False if what is left of the `lost` archive shows that it could not be taken in place of `taken`. What cannot be
+    /// False if what is left of the `lost` archive shows that it was no whole backup of the server of `taken`. What cannot be
     /// read, such as an encrypted report, shows nothing: a needless alarm is better than a loss that is passed over.
-    fn may_have_been_usable(&self, lost: &Lost<'_>, taken: &Entry) -> bool {
-        if matches!(lost.cause, LossCause::Damaged | LossCause::WithoutBase) {
+    fn may_have_been_whole(&self, lost: &Lost<'_>, taken: &Entry) -> bool {
+        if !matches!(lost.cause, LossCause::Missing | LossCause::Unreadable) {
             return true;
         }
         let report = self.read_report(lost.file).unwrap_or_default();
-        let has_failed_verification = report.exit_code == Kind::Difference.exit_code();
-        if self.held_only_part(lost.file, &report)
-            || report.rejected > 0
-            || self.is_of_other_server(&report, taken)
-        {
+        if self.held_only_part(lost.file, &report) || self.is_of_other_server(&report, taken) {
             return false;
         }
         if lost.cause == LossCause::Missing {
-            return !has_failed_verification;
+            return true;
         }
         let header = Archive::header_of_unfinished(&self.storage, lost.file);
         let is_partial =
@@ -290,7 +238,7 @@ impl DestinationContents {
 
     /// True if its `report` or the catalogue shows that the user had limited the backup of the archive `file`. If 0.1.13
     /// or earlier has written it, only the catalogue shows a limit on the tenants or the vectors.
-    fn held_only_part(&self, file: &str, report: &Report) -> bool {
+    pub(super) fn held_only_part(&self, file: &str, report: &Report) -> bool {
         let names_limit = |note: &String| NOTES_ON_SELECTION.iter().any(|it| note.starts_with(*it));
         let is_part = |entry: &Entry| entry.file == file && !entry.selection_by_user().is_empty();
         !report.selection.is_empty()
@@ -330,7 +278,8 @@ impl DestinationContents {
         own.is_some() && report.address.is_some() && own != report.address
     }
 
-    fn read_report(&self, file: &str) -> Option<Report> {
+    /// The report of the archive `file`; `None` if it is missing, damaged or encrypted.
+    pub(super) fn read_report(&self, file: &str) -> Option<Report> {
         let bytes = read_bytes(&*self.storage, &REPORT.name(file), MAX_REPORT_BYTES).ok()??;
         serde_json::from_slice(&bytes).ok()
     }

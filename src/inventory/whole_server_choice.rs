@@ -4,32 +4,29 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use crate::catalog::{Absence, Choice, CollectionChoice, Obstacle, noun_for_clusters};
+use crate::catalog::{Absence, Choice, CollectionChoice, Expected, Obstacle, noun_for_clusters};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::inventory::chooser::{Chooser, ChosenArchives, Paths, nothing_selected_error};
 use crate::inventory::listing::no_archives_error;
 use crate::inventory::loss::{Shrinkage, has_size_again};
-use crate::inventory::{accept_loss_command, describe_run_briefly, format_to_minute};
+use crate::inventory::{accept_loss_command, format_to_minute};
 use crate::model::ReferenceGraph;
 use crate::printed::{self, Flag, PrintedCommand};
 
 impl<'a> Chooser<'a> {
     pub(super) fn choose_archives_of_server(&self, result: &mut ChosenArchives) -> Result<Paths> {
         let choice = self.require_single_server_choice()?;
-        let selected = Vec::from_iter(
-            choice
-                .selected_collections(&self.selector)
-                .into_iter()
-                .map(|(_, chosen)| chosen),
-        );
-        if selected.is_empty() {
-            return Err(if choice.collections.is_empty() {
-                self.no_archive_before_time_error()
-                    .unwrap_or_else(|| no_archives_error(&*self.stock.storage))
-            } else {
-                nothing_selected_error()
-            });
+        let expected = choice.expected_collections(&self.selector);
+        if expected.is_empty() {
+            return Err(
+                if choice.collections.is_empty() || self.selector.exclude.is_empty() {
+                    self.no_archive_before_time_error()
+                        .unwrap_or_else(|| no_archives_error(&*self.stock.storage))
+                } else {
+                    nothing_selected_error()
+                },
+            );
         }
 
         let mut paths = Paths::new();
@@ -37,8 +34,9 @@ impl<'a> Chooser<'a> {
         let mut replaced = Vec::new();
         // The archives of the collections that an error has named with the others of their loss.
         let mut told = BTreeSet::new();
+        let go_back = self.command_for_state_before_losses(choice);
 
-        for chosen in selected {
+        for Expected { chosen, gap, .. } in expected {
             let name = chosen.collection;
             let obstacle = choice.obstacle_to_restore(chosen);
             if let Some((name, path)) = self.user_chosen_archive(chosen, obstacle) {
@@ -47,13 +45,19 @@ impl<'a> Chooser<'a> {
                 && !chosen.is_included_in_restore()
             {
                 continue;
+            } else if let Some(gap) = gap
+                && chosen.archives.is_empty()
+            {
+                let error = self.gap_error(choice, name, gap).with_kind(Kind::NotFound);
+                let error = error.with_kept("the archives are unchanged");
+                result.held.push((name.to_owned(), error));
             } else if let Some(obstacle) = obstacle {
                 if let Obstacle::Deleted(last) = obstacle {
                     told.extend(choice.archives_of_collections_deleted_together(last));
                 }
                 result.held.push((
                     name.to_owned(),
-                    self.obstacle_to_restore_error(choice, chosen, obstacle),
+                    self.obstacle_to_restore_error(choice, chosen, obstacle, go_back.as_ref()),
                 ));
             } else if let Some(place) = chosen.archive
                 && chosen.is_included_in_restore()
@@ -68,16 +72,11 @@ impl<'a> Chooser<'a> {
                 deleted.push(chosen);
             } else if chosen.absence.is_some() {
                 replaced.push(chosen);
-            } else if !chosen.archives.is_empty() {
+            } else {
                 self.session.warn(&format!(
                     "`{name}` is not restored: its archives hold only parts of it; `{}` lists \
                      them",
                     printed::backups_ls()
-                ));
-            } else if let Some(run) = chosen.expected_by.map(|at| &self.holdings.runs[at]) {
-                self.session.warn(&format!(
-                    "`{name}` is not restored: {} names it, and it has no archive",
-                    describe_run_briefly(run)
                 ));
             }
         }
@@ -205,17 +204,19 @@ impl<'a> Chooser<'a> {
         linked
     }
 
-    /// The error for a collection that an `obstacle`, such as a loss of objects, keeps from being restored.
+    /// The error for a collection that an `obstacle`, such as a loss of objects, keeps from being restored. `go_back`
+    /// is the command that restores the state before all losses, if there is one.
     fn obstacle_to_restore_error(
         &self,
         choice: &Choice<'_>,
         chosen: &CollectionChoice<'_>,
         obstacle: Obstacle,
+        go_back: Option<&PrintedCommand>,
     ) -> Error {
         let holdings = self.holdings;
         let name = chosen.collection;
         // Without its only collection, the command would have nothing to do.
-        let has_others = choice.selected_collections(&self.selector).len() > 1;
+        let has_others = choice.expected_collections(&self.selector).len() > 1;
         let offer_exclusion = |words: &str| {
             if !has_others {
                 return String::new();
@@ -232,9 +233,9 @@ impl<'a> Chooser<'a> {
 
         let error = match obstacle {
             Obstacle::Shrunk { intact, chosen } => {
-                self.shrunk_collection_error(choice, intact, chosen, &otherwise)
+                self.shrunk_collection_error(choice, intact, chosen, go_back, &otherwise)
             }
-            Obstacle::Deleted(last) => self.deleted_collections_error(choice, last),
+            Obstacle::Deleted(last) => self.deleted_collections_error(choice, last, go_back),
             Obstacle::Refused(_) | Obstacle::NoArchive => {
                 let newer = chosen.archive.map(|at| {
                     self.stock
@@ -274,6 +275,7 @@ impl<'a> Chooser<'a> {
         choice: &Choice<'_>,
         intact: usize,
         chosen: usize,
+        go_back: Option<&PrintedCommand>,
         otherwise: &str,
     ) -> Error {
         let holdings = self.holdings;
@@ -307,6 +309,9 @@ impl<'a> Chooser<'a> {
                 PrintedCommand::same().with(flags)
             )
         });
+        if let Some(command) = go_back {
+            offers[0] = format!("for the state before the loss, run `{command}`");
+        }
         if linked
             .iter()
             .all(|&[before, later]| has_size_again(holdings, before, later))
@@ -323,7 +328,12 @@ impl<'a> Chooser<'a> {
 
     /// The error for a deletion of collections that has lost half of the server's objects, and that nobody has accepted.
     /// `last` is the index of the last archive of one of these collections.
-    fn deleted_collections_error(&self, choice: &Choice<'_>, last: usize) -> Error {
+    fn deleted_collections_error(
+        &self,
+        choice: &Choice<'_>,
+        last: usize,
+        go_back: Option<&PrintedCommand>,
+    ) -> Error {
         let holdings = self.holdings;
         let entry = holdings.entry_of_archive(last);
         let mut all = choice.archives_of_collections_deleted_together(last);
@@ -335,17 +345,19 @@ impl<'a> Chooser<'a> {
         let flags = all
             .iter()
             .map(|at| Flag::use_archive(&self.archive_path(*at)));
-        let same = PrintedCommand::same().with(flags);
+        let same = go_back
+            .cloned()
+            .unwrap_or_else(|| PrintedCommand::same().with(flags));
         let names = Vec::from_iter(
             all.iter()
                 .map(|at| holdings.entry_of_archive(*at).collection.as_str()),
         );
         let message = format!(
-            "half of the server's objects or more were lost with the deletion of {}; nobody has accepted this loss",
+            "the last backup lacks {}, and the server has lost half of its objects or more",
             some_of(&names)
         );
         Error::new(Kind::Declined, message).with_hint(format!(
-            "to bring back what was deleted, run `{same}`; if it was deleted on purpose, run `{}`",
+            "for the state before the loss, run `{same}`; if it was deleted on purpose, run `{}`",
             accept_loss_command(&*self.stock.storage, [entry])
         ))
     }

@@ -8,11 +8,13 @@
 //! - `aliases`: each name belongs to the collection that had it last.
 //! - `together`: collections that refer to each other come from one backup run.
 //!
+//! `expected` says which collections should have an archive.
 //! `stand_ins` says when the chosen archive takes the place of a lost one, or may be that of another cluster.
 //! An *obstacle* is the reason why a restore of all collections cannot restore one of them without a decision.
 
 mod aliases;
 mod deletions;
+mod expected;
 mod stand_ins;
 #[cfg(test)]
 mod tenant_tests;
@@ -20,12 +22,13 @@ mod tenant_tests;
 mod tests;
 mod together;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::history_key::counts_for_cluster;
 use super::holdings::{Condition, Holdings};
-use super::runs::{RunRecord, runs_not_superseded};
+use super::runs::RunRecord;
 use crate::model::{Selector, is_meant};
+pub(crate) use expected::{Expected, Gap};
 pub(crate) use stand_ins::{LossCause, Lost, Traces, order_in_archive_name};
 
 /// How many seconds older than a collection's newest archive another archive may be, if it is restored instead to keep
@@ -71,6 +74,8 @@ pub(crate) struct CollectionChoice<'a> {
     /// If the collection has no archive at all: the index of a run that was to save it, and that no later run has
     /// superseded.
     pub expected_by: Option<usize>,
+    /// If the collection has no usable archive: the name of its last one, of which only the report is left.
+    pub reported_loss: Option<&'a str>,
     /// Why the collection is no longer part of the server, if it was deleted or replaced.
     pub absence: Option<Absence<'a>>,
     /// True if an alias that the collection had in its newest archive belongs to another collection by now.
@@ -131,6 +136,7 @@ pub(crate) fn choose_archives_to_restore<'a>(
     };
     choice.group_archives_by_collection();
     choice.assign_alias_owners();
+    choice.note_reported_losses();
     choice.note_expecting_runs();
     choice.mark_deleted_collections();
     choice.mark_replaced_collections();
@@ -199,47 +205,6 @@ impl<'a> Choice<'a> {
         let all = self.holdings.runs.iter().enumerate();
         let server = self.server;
         all.filter(move |(_, run)| !run.is_partial && run.cluster == server)
-    }
-
-    /// Notes for each collection which runs were to save it. Also adds the collections that a current run was to save,
-    /// but that have no archive.
-    fn note_expecting_runs(&mut self) {
-        let counting = runs_not_superseded(
-            self.unfiltered_backup_runs_of_server()
-                .rev()
-                .map(|(_, run)| run),
-            |_| true,
-        );
-        let counting = BTreeSet::from_iter(counting.iter().map(|run| &run.id));
-        for (rank, run) in self
-            .unfiltered_backup_runs_of_server()
-            .filter(|(_, run)| counting.contains(&run.id))
-        {
-            for member in &run.collections {
-                if self
-                    .collection_by_name_or_alias(&member.name)
-                    .is_none_or(|it| it.archives.is_empty())
-                {
-                    self.get_or_add_collection(&member.name).expected_by = Some(rank);
-                }
-            }
-        }
-        for (rank, run) in self.unfiltered_backup_runs_of_server() {
-            for member in &run.collections {
-                let behind = member
-                    .archive
-                    .is_none()
-                    .then(|| self.collection_by_name_or_alias(&member.name));
-                let behind = behind.flatten().map(|it| it.collection);
-                for name in member.requested_and_saved_names().chain(behind) {
-                    if let Some(chosen) = self.collections.get_mut(name)
-                        && chosen.meant_by.last() != Some(&rank)
-                    {
-                        chosen.meant_by.push(rank);
-                    }
-                }
-            }
-        }
     }
 
     /// The collections that the names and patterns of `selector` select, sorted by name. Each comes with the name by
@@ -312,31 +277,9 @@ impl<'a> Choice<'a> {
             return Some(Obstacle::Refused(refused));
         }
         let Some(archive) = chosen.archive else {
-            let was_tried = |at: &usize| archives[*at].is_unfiltered_backup();
-            let is_missed =
-                chosen.archives.iter().any(was_tried) || self.do_runs_expect_archive(chosen);
-            return is_missed.then_some(Obstacle::NoArchive);
+            return self.gap_of(chosen).map(|_| Obstacle::NoArchive);
         };
         shrunk(archive)
-    }
-
-    /// True if the records of the latest runs say that this collection, which has no usable archive, should have one.
-    fn do_runs_expect_archive(&self, chosen: &CollectionChoice<'_>) -> bool {
-        let name = chosen.collection;
-        let runs = &self.holdings.runs;
-        let Some(rank) = chosen.meant_by.last().copied() else {
-            return false;
-        };
-        let mut later = self
-            .unfiltered_backup_runs_of_server()
-            .filter(|(other, run)| *other > rank && run.end.is_some());
-        let excludes = |run: &RunRecord| run.selector.exclude.iter().any(|it| is_meant(it, name));
-        match runs[rank].find_collection(name) {
-            // If a later run has ended, the archives of this run may have been deleted on purpose.
-            Some(member) if member.archive.is_some() => later.next().is_none(),
-            Some(member) => member.existed_on_server() && !later.any(|(_, run)| excludes(run)),
-            None => false,
-        }
     }
 
     /// The archives with objects that a restore of the archive `taken` passes over, newest first: those of the

@@ -1,8 +1,9 @@
 //! Decides whether a chosen archive is a *stand-in*: an older archive in the place of a lost one, or one that may come
 //! from another cluster with the same name. Every command that chooses an archive for the user asks this module.
 //!
-//! An archive is *lost* if its backup has finished, `latest` would mean it, and it is damaged or missing. So an archive
-//! that is incomplete or holds only a part is never lost, nor is one that a prune or `backups rm` has deleted.
+//! An archive is *lost* if its backup of the whole collection has finished, and it is damaged, missing or incomplete. An
+//! archive that holds only a part is never lost, nor is one that a prune or `backups rm` has deleted. An incomplete
+//! archive of a half-filled collection is not lost either, because the older one is the better state.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,6 @@ use crate::catalog::history_key::counts_for_cluster;
 use crate::catalog::holdings::{CatalogArchive, Condition};
 use crate::catalog::runs::RunMember;
 use crate::catalog::sources::ArchivesBySource;
-use crate::error::Kind;
 
 /// What the names at a destination show about the archives of one collection, beyond the holdings.
 pub(crate) struct Traces<'a> {
@@ -34,6 +34,8 @@ pub(crate) enum LossCause {
     Unreadable,
     WithoutBase,
     Missing,
+    /// The archive can be read, but lacks objects or has differed from its collection.
+    Incomplete,
 }
 
 /// An archive that would be taken if it were intact.
@@ -120,7 +122,7 @@ impl<'a> Choice<'a> {
         })
     }
 
-    /// The archives after the one at index `last` that are at the destination and cannot be restored, newest first.
+    /// The archives after the one at index `last` that are at the destination and cannot be chosen, newest first.
     fn damaged_archives_after(
         &self,
         chosen: &CollectionChoice<'_>,
@@ -138,10 +140,13 @@ impl<'a> Choice<'a> {
         let judge = |at: usize| {
             let archive = &holdings.archives[at];
             let entry = &archive.entry;
+            let is_half_filled = entry.job_still_filling_collection().is_some();
             let cause = match archive.condition {
                 Condition::Unreadable if follows(&entry.file) => LossCause::Unreadable,
                 Condition::Damaged if entry.is_complete => LossCause::Damaged,
                 _ if (traces.lacks_base)(&entry.file) => LossCause::WithoutBase,
+                Condition::Damaged if !is_half_filled => LossCause::Damaged,
+                Condition::Incomplete if !is_half_filled => LossCause::Incomplete,
                 _ => return None,
             };
             let counts = archive.is_unfiltered_backup()
@@ -246,18 +251,17 @@ impl<'a> Choice<'a> {
                 let mut members = run.collections.iter();
                 members.find_map(|member| {
                     let saved = member.archive.as_ref().filter(|it| it.file == lost.file)?;
-                    Some((rank, run, member, saved))
+                    Some((rank, run, saved))
                 })
             });
-        let Some((rank, run, member, saved)) = made else {
+        let Some((rank, run, saved)) = made else {
             return false;
         };
         let is_missing = lost.cause == LossCause::Missing;
-        let has_failed_verification = member.exit_code == Some(Kind::Difference.exit_code());
         run.is_partial
             || !counts_for_cluster(&run.cluster, self.server)
             || own_run.is_some_and(|own| rank < own)
-            || is_missing && (has_failed_verification || run.is_deleted_on_purpose(saved))
+            || is_missing && run.is_deleted_on_purpose(saved)
     }
 
     /// An archive of another cluster, if the archives of the `chosen` collection alternate between clusters that have the
@@ -372,11 +376,27 @@ mod tests {
         );
         assert_eq!(of(archive(10, "", Condition::Unreadable)), []);
         assert_eq!(of(archive(5, "", Condition::Damaged)), []);
-        assert_eq!(of(archive(20, "", Condition::Incomplete)), []);
         assert_eq!(of(archive(2_000_000, "", Condition::Damaged)), []);
         let mut part = archive(20, "", Condition::Damaged);
         part.entry.selection = "tenants a".to_owned();
         assert_eq!(of(part), []);
+    }
+
+    #[test]
+    fn a_later_incomplete_archive_is_lost_unless_its_collection_was_half_filled() {
+        let of = |archive| causes(Some(archive), &[], false);
+        let mut later = archive(20, "", Condition::Incomplete);
+        later.entry.is_complete = false;
+        assert_eq!(of(later.clone()), [LossCause::Incomplete]);
+        assert_eq!(of(archive(5, "", Condition::Incomplete)), []);
+
+        let mut damaged = later.clone();
+        damaged.condition = Condition::Damaged;
+        assert_eq!(of(damaged.clone()), [LossCause::Damaged]);
+        for mut half in [later, damaged] {
+            half.entry.tags.push("half-filled-by:7f3c9a01".to_owned());
+            assert_eq!(of(half), []);
+        }
     }
 
     #[test]

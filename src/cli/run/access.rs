@@ -9,7 +9,7 @@ use crate::cli::flags::receiver::RolesAndUsersFlags;
 use crate::cli::flags::restore::RestoreArgs;
 use crate::cli::run::request::Connections;
 use crate::cli::run::{CommandContext, CommandOutcome};
-use crate::commands::request::AccessOptions;
+use crate::commands::request::{AccessOptions, OmittedAccess};
 use crate::commands::{self, SavedAccess};
 use crate::error::{Error, IoContext as _, Kind, Result};
 use crate::job::Verdict;
@@ -41,26 +41,59 @@ pub(super) fn refuse_access_flag_with_pipe(with_access: bool) -> Result<()> {
 }
 
 impl CommandContext {
-    /// Warns if a restore of everything leaves out the roles and users of its backup.
-    pub(super) async fn warn_of_omitted_roles(
+    /// Finds the roles and users without which a restore of a whole server is incomplete. Any other restore with `--all`
+    /// only gets a warning that it leaves them out.
+    pub(super) async fn find_omitted_access(
         &self,
         session: &Session,
         args: &RestoreArgs,
         requests: &[RestoreOptions],
-    ) -> Result<()> {
-        let is_whole = args.choice.all && requests.iter().all(|it| it.tenants.is_empty());
+    ) -> Result<Option<OmittedAccess>> {
+        let has_all_tenants = requests.iter().all(|it| it.tenants.is_empty());
         let archives = Vec::from_iter(requests.iter().filter_map(|it| it.opened.clone()));
-        if !is_whole || args.access.with_access || archives.is_empty() {
-            return Ok(());
+        if !args.choice.all
+            || !has_all_tenants
+            || args.access.with_access
+            || archives.is_empty()
+            || self.is_access_turned_off()
+        {
+            return Ok(None);
+        }
+
+        let is_whole = args.files.is_empty()
+            && args.choice.exclude.is_empty()
+            && !requests.iter().any(restores_only_part)
+            && self.line.command.partition().is_none();
+        if is_whole && !session.is_dry_run {
+            let session = session.clone();
+            let archives = archives.clone();
+            let found = run_on_blocking_thread(move || OmittedAccess::find(&session, &archives));
+            if let Some(omitted) = found.await? {
+                return Ok(Some(omitted));
+            }
         }
         if let Some(restore) = command_to_restore_omitted_roles(session, args, archives).await? {
-            self.screen.warn_despite_quiet(&format!(
-                "the backup also has roles and users, which a restore without --with-access leaves \
-                 out; to add them afterwards, run `{restore}`"
-            ));
+            self.screen
+                .warn_despite_quiet(&commands::omitted_access_warning(&restore));
         }
-        Ok(())
+        Ok(None)
     }
+
+    /// True if the variable or the profile does without roles and users, in a command that lacks `--with-access`. The
+    /// variable would have set that flag if it were on.
+    fn is_access_turned_off(&self) -> bool {
+        let table = self.profile().ok().and_then(|it| it.backup);
+        self.environment.get("ELYSIACTL_WITH_ACCESS").is_some()
+            || table.is_some_and(|it| it.text("with_access").is_some() && !it.is_on("with_access"))
+    }
+}
+
+/// True if the restore leaves objects, properties or vectors of its archive out.
+fn restores_only_part(request: &RestoreOptions) -> bool {
+    request.subset.selects_objects()
+        || !request.subset.properties.is_empty()
+        || request.skip_vectors
+        || request.skip_data
 }
 
 /// The command that adds the roles and users of the backup with these `archives`, if it has any.

@@ -90,14 +90,19 @@ async fn restore_chosen_archives(
         _ => chosen = find_explicitly_named_archives(run, args).await?,
     }
 
-    // A merge is asked about as a whole.
-    if let Some((_, error)) = chosen.held.drain(..).next() {
+    // A merge is asked about as a whole. Any other restore handles the other collections.
+    if asks && let Some((_, error)) = chosen.held.drain(..).next() {
         return Err(error.with_kept("nothing was changed"));
     }
     args.check_names(chosen.paths.len())?;
     backup_before_deletion_settings(run, args)?;
 
     let (ends, session) = connected.map_or_else(connect, Ok)?;
+    let target = &ends.main.connection;
+    Box::pin(super::exclusions::refuse_unknown_exclusions_of_restore(
+        &session, target, args, &chosen,
+    ))
+    .await?;
     let mut restarted = if args.resume.restart { earlier } else { None };
     // A job must not be given an archive that this command is going to refuse, so stand-ins are checked first.
     if let Some(earlier) = restarted.take_if(|_| chosen.stand_ins.is_empty()) {
@@ -108,6 +113,10 @@ async fn restore_chosen_archives(
     refuse_target_name_among_archives(args, &opened)?;
     Box::pin(opened.match_tenant_patterns(&session, is_continued)).await?;
     let server = &ends.servers().main;
+    let held = chosen.held.iter();
+    opened
+        .left_out
+        .extend(held.map(|(name, error)| LeftOut::from_error(name, error)));
     opened.leave_out_dependents(&session, server).await?;
 
     if is_continued {
@@ -134,10 +143,12 @@ async fn restore_chosen_archives(
         commands::hand_over_to_restart(&session, &earlier, &chosen.paths)?;
     }
 
-    run.warn_of_omitted_roles(&session, args, &opened.requests)
+    let omitted_access = run
+        .find_omitted_access(&session, args, &opened.requests)
         .await?;
     let creation = hint_to_create_reference_targets(args, &opened.requests);
-    let request = build_restore_request(run, args, opened.requests, opened.left_out)?;
+    let mut request = build_restore_request(run, args, opened.requests, opened.left_out)?;
+    request.omitted_access = omitted_access;
     let mut done = run.run_new_request(&session, &ends, request).await?;
     if let Some(hint) = creation {
         done.error = done.error.map(|error| match error.remedy() {

@@ -50,7 +50,7 @@ pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<Comm
         Box::pin(opened.match_tenant_patterns(&session, earlier.is_some())).await?;
         OpenedArchives { requests, left_out } = opened;
     }
-    run.warn_of_omitted_roles(&session, args, &requests).await?;
+    let omitted_access = run.find_omitted_access(&session, args, &requests).await?;
     for request in &mut requests {
         request.everything = Some(everything.clone());
     }
@@ -85,10 +85,17 @@ pub(super) async fn run(run: &CommandContext, args: &RestoreArgs) -> Result<Comm
 
     let mut done = CommandOutcome::default();
     if !requests.is_empty() || !left_out.is_empty() {
-        let request = build_restore_request(run, args, requests, left_out)?;
+        let mut request = build_restore_request(run, args, requests, left_out)?;
+        request.omitted_access = omitted_access;
         done = run.run_new_request(&session, &ends, request).await?;
-    } else if !is_incomplete {
-        run.screen.note("everything is restored; nothing to do");
+    } else {
+        if let Some(omitted) = omitted_access {
+            let target = &ends.servers().main;
+            is_incomplete |= Box::pin(omitted.warn_if_missing(&session, target)).await?;
+        }
+        if !is_incomplete {
+            run.screen.note("everything is restored; nothing to do");
+        }
     }
     if is_incomplete && done.code == ExitCode::DONE {
         done.code = ExitCode::INCOMPLETE;

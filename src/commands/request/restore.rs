@@ -124,6 +124,15 @@ pub(crate) struct RestoreAllRequest {
     pub selection: String,
 }
 
+/// Names the backup run whose roles and users a restore of a whole server leaves out.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct OmittedAccess {
+    /// The absolute path or the address of the destination.
+    pub from: String,
+    /// The id of the run.
+    pub run: String,
+}
+
 impl RestoreOptions {
     /// Changes these options so that the restore adds the objects to an existing empty collection, and overwrites none.
     pub(crate) fn enable_merge_into_empty(&mut self) {

@@ -19,13 +19,27 @@ impl RestoreOptions {
     /// Records why the archive may not hold the last state of its collection, if it is one of the `stand_ins`.
     pub(super) fn record_stand_in(&mut self, stand_ins: &StandIns) {
         if let Some(older) = stand_ins.older_copies.get(&self.archive) {
-            self.superseded_by = Some(older.to_string());
+            self.superseded_by = Some(self.describe_older_copy(older));
         }
         if let Some(shared) = stand_ins.shared_names.get(&self.archive)
             && shared.is_in_doubt
         {
             self.doubtful_source = Some(shared.to_string());
         }
+    }
+
+    /// Says what has become of the lost archive. If that is only incomplete, the text also offers both archives.
+    fn describe_older_copy(&self, older: &OlderCopy) -> String {
+        let Some(newer) = &older.newer else {
+            return older.to_string();
+        };
+        let merge = PrintedCommand::same()
+            .with((!self.merge).then_some(Flag::Merge))
+            .with([Flag::UseArchive(newer.clone())]);
+        format!(
+            "{older}; to add what the newer archive holds, run `{merge}`; a restore with `--use-archive {}` accepts the older one",
+            older.taken.file
+        )
     }
 
     /// One sentence for each reason why the archive may not hold the last state of its collection.
@@ -140,12 +154,22 @@ fn older_copy_refusal(request: &RestoreOptions, older: &OlderCopy) -> Error {
             "to add the objects of that copy and overwrite none, pass --on-conflict skip",
         ),
     };
+    let mut hint = format!(
+        "{otherwise}; to go back to that copy all the same, choose it with `--use-archive {}`",
+        older.taken.file
+    );
+    if let Some(newer) = &older.newer {
+        // Only a merge takes an incomplete archive, because the others would lose what it lacks.
+        hint += &format!(
+            "; to restore what the newer archive holds, choose that with `--use-archive {newer}`"
+        );
+        if request.replace || request.switch_alias.is_some() {
+            hint += " in a restore with --merge alone";
+        }
+    }
     Error::new(Kind::Incompatible, format!("{act}, because {older}"))
         .with_kept("nothing was changed")
-        .with_hint(format!(
-            "{otherwise}; to go back to that copy all the same, choose it with `--use-archive {}`",
-            older.taken.file
-        ))
+        .with_hint(hint)
 }
 
 /// The error for a restore that might put the archive of another cluster in the place of what the server has.

@@ -1,10 +1,10 @@
-//! The findings of `status` about collections whose newest archive is damaged or missing, or may be another cluster's.
+//! The findings of `status` about collections whose newest archive is damaged, missing or incomplete, or may be another cluster's.
 //!
 //! A restore of such a collection brings back an older state, so every remedy that restores it says so.
 
 use super::context::StatusContext;
 use super::finding::{Finding, join_first_few_names};
-use crate::catalog::{Absence, CollectionChoice};
+use crate::catalog::{Absence, CollectionChoice, LossCause};
 use crate::inventory::{OlderCopy, format_to_minute};
 use crate::printed::{Flag, PrintedCommand, Verb};
 
@@ -54,9 +54,11 @@ impl<'a> StatusContext<'a> {
         } else {
             self.step_that_ends_alarm(lost)
         };
-        let remedy = format!(
-            "put an intact copy of that archive back, or {step}; until then, a restore brings back an older state"
-        );
+        let copy = match older.cause {
+            LossCause::Incomplete => "",
+            _ => "put an intact copy of that archive back, or ",
+        };
+        let remedy = format!("{copy}{step}; until then, a restore brings back an older state");
         Finding::problem("backups", message, remedy).with_collections(&[name])
     }
 
@@ -118,7 +120,7 @@ pub(super) fn mention_older_state(findings: &mut [Finding], lost: &[LostNewest<'
             && !names.is_empty()
         {
             *remedy += &format!(
-                "; this restores an older state of {}, because the newest archive is lost",
+                "; this restores an older state of {}, because the newest archive is lost or incomplete",
                 join_first_few_names(&names)
             );
         }

@@ -60,7 +60,7 @@ impl StatusContext<'_> {
                         .is_none_or(|it| it.has_collection_or_alias(name))
                     {
                         format!("`{}`", self.suggested_backup_command_for(&[name]))
-                    } else if chosen.archives.is_empty() {
+                    } else if chosen.archives.is_empty() && chosen.reported_loss.is_none() {
                         format!(
                             "if it was deleted on purpose, run `{}` once",
                             self.suggested_backup_command()

@@ -63,7 +63,7 @@ fn the_hints_after_a_restore_without_roles_bring_the_users() {
     let restore = "col restore --all --from n --verify --resume";
     for is_repeated in [false, true] {
         let world = replacement_of(&old);
-        let mut ended = world.run(restore).succeeds();
+        let mut ended = world.run(restore).exits(Exit::Incomplete);
         ended.assert_has("leaves out");
         if is_repeated {
             let words = format!("{restore} --with-access --new-keys-to keys.json");
@@ -81,7 +81,9 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
     for (fix, is_back) in [("col restore", true), ("backups prune", false)] {
         let old = with_saved_roles();
         let world = replacement_of(&old);
-        world.run("col restore --all --from n").succeeds();
+        world
+            .run("col restore --all --from n")
+            .exits(Exit::Incomplete);
         world
             .run(STATUS)
             .exits(Exit::Difference)
@@ -112,7 +114,9 @@ fn vanished_roles_are_reported_and_kept_until_they_are_back_or_given_up() {
 fn vanished_roles_are_reported_although_a_user_stays() {
     let old = with_saved_roles();
     let world = replacement_of(&old);
-    world.run("col restore --all --from n").succeeds();
+    world
+        .run("col restore --all --from n")
+        .exits(Exit::Incomplete);
     send(&world, "POST", "users/db/shop", &json!({}));
     world
         .run(STATUS)
@@ -167,7 +171,9 @@ fn the_printed_restore_of_roles_creates_no_tenant_and_no_collection() {
     );
     old.run(BACKUP).succeeds();
     let world = replacement_of(&old);
-    let restored = world.run("col restore --all --from n").succeeds();
+    let restored = world
+        .run("col restore --all --from n")
+        .exits(Exit::Incomplete);
     send(&world, "DELETE", "schema/Shops/tenants", &json!(["x"]));
     world.run("col rm Lamps --force").succeeds();
     let get = |path: &str| support::send(world.sandbox.addr(), "GET", path, "");
@@ -224,7 +230,7 @@ fn roles_that_cannot_be_read_are_kept_when_the_server_has_none() {
     let with_key = format!("--decrypt-with {}", old.at("k"));
     world
         .run(&format!("col restore --all --from n {with_key}"))
-        .succeeds();
+        .exits(Exit::Incomplete);
     world
         .run(STATUS)
         .exits(Exit::Difference)
@@ -380,7 +386,9 @@ fn the_printed_file_for_new_keys_does_not_exist_yet() {
     let mut words = recovery.split(' ');
     let keys = words.find(|it| it.starts_with("keys-")).unwrap();
     std::fs::copy(first.at(keys), world.at(keys)).unwrap();
-    world.run("col restore --all --from n").succeeds();
+    world
+        .run("col restore --all --from n")
+        .exits(Exit::Incomplete);
     let status = world.run(STATUS).exits(Exit::Difference);
     let finding = status.stdout.split_once("have vanished").unwrap().1;
     world.run(&printed(finding, "col restore")).succeeds();

@@ -232,12 +232,13 @@ fn a_drill_fails_if_the_only_archive_of_a_collection_is_missing() {
     let ended = new_machine(&world).run("backups drill --from out");
     ended
         .exits(Exit::Difference)
-        .assert_says("the only archive of `A`");
+        .assert_says("no older archive is left");
 
     let new = new_machine(&world);
     let restore = "col restore --latest --from out";
     new.run(restore).exits(Exit::Difference);
-    new.run(&format!("{restore} --exclude A")).succeeds();
+    new.run(&format!("{restore} --exclude A --resume"))
+        .succeeds();
     assert_eq!(counts(&new), "B=10");
 }
 

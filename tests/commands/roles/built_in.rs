@@ -27,7 +27,9 @@ fn without_roles(version: &str, old: &World) -> World {
     if std::path::Path::new(&key).exists() {
         restore += &format!(" --decrypt-with {key}");
     }
-    world.run(&restore).succeeds();
+    let mut command = world.command(&restore);
+    command.env("ELYSIACTL_WITH_ACCESS", "0");
+    support::program::start(command).wait().succeeds();
     world
 }
 

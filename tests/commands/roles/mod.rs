@@ -2,6 +2,7 @@
 
 mod built_in;
 mod expiry;
+mod omitted;
 mod permissions;
 
 use elysiactl::sandbox::{Settings, Store};

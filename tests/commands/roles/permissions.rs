@@ -174,7 +174,8 @@ fn a_diff_tells_patterns_apart_that_only_look_alike() {
     let old = saved("1.40.8", &scope);
     let new = target(NEW, &old);
     add_reader(&new, "shop", &scope);
-    new.run("col restore --from n --all").succeeds();
+    new.run("col restore --from n --all")
+        .exits(Exit::Incomplete);
     assert_diffs_exit(&old, &new, Exit::Difference);
 }
 

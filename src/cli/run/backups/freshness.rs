@@ -109,9 +109,11 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
     if stale.len() > 1 {
         message = format!("{} collections fail the check: {message}", stale.len());
     }
-    Err(Error::new(Kind::Difference, message).with_hint(
-        "look at the last backup; if a collection was deleted on purpose, pass --exclude, or delete its archives with `backups prune --retire`",
-    ))
+    let without = PrintedCommand::same().with([Flag::Exclude(name.clone())]);
+    let retire = inventory::retire_command(&destination(&args.scope.from)?, name, &first.cluster);
+    Err(Error::new(Kind::Difference, message).with_hint(format!(
+        "look at the last backup; if `{name}` was deleted on purpose, run `{without}`, or delete its archives with `{retire}`"
+    )))
 }
 
 fn freshness_json_values(checked: &Freshness, now: Timestamp) -> Vec<Value> {

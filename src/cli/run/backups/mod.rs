@@ -3,6 +3,7 @@
 mod deletion;
 mod freshness;
 mod listing;
+mod retirement;
 mod rows;
 
 use super::{CommandContext, CommandOutcome, drill, keys, runs};

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::diff;
 use crate::api::Outcomes;
+use crate::catalog::LossCause;
 use crate::cli::exit::ExitCode;
 use crate::cli::flags::backups::destination;
 use crate::cli::flags::compare::VerifyArgs;
@@ -145,9 +146,19 @@ async fn verify_all(
 /// The error for `latest` if the newest archive is lost, so that the word would mean the `older` one at `path`.
 fn lost_newest_archive_error(older: &OlderCopy, path: &str) -> Error {
     let name = &older.taken.collection;
-    let message = format!("the newest archive of `{name}` is lost: {older}");
+    let (message, repair) = if older.cause == LossCause::Incomplete {
+        (
+            format!("the newest archive of `{name}` is not used: {older}"),
+            "",
+        )
+    } else {
+        (
+            format!("the newest archive of `{name}` is lost: {older}"),
+            "put an intact copy in its place and verify it by its path, or ",
+        )
+    };
     Error::new(Kind::Difference, message).with_hint(format!(
-        "put an intact copy in its place and verify it by its path, or back `{name}` up again; to check the older archive, run `{}`",
+        "{repair}back `{name}` up again; to check the older archive, run `{}`",
         PrintedCommand::of(Verb::Verify, path)
     ))
 }

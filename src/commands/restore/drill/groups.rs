@@ -6,8 +6,9 @@ use std::path::Path;
 use crate::archive::Archive;
 use crate::commands::request::{DrillOptions, DrillSettings};
 use crate::error::{Kind, Result};
-use crate::inventory::ChosenArchives;
+use crate::inventory::{ChosenArchives, OlderCopy};
 use crate::model::{CollectionName, ReferenceGraph};
+use crate::printed::{self, PrintedCommand, Verb};
 use crate::session::Session;
 
 /// The options of one drill for each group of collections that refer to each other, among the `chosen` archives.
@@ -56,8 +57,9 @@ pub(crate) fn group_archives_by_references(
     let graph = ReferenceGraph::from_iter(links.map(|(from, to)| (from, to)));
     let options = |group: Vec<&CollectionName>| {
         let superseded = group.iter().filter_map(|name| {
-            let older = older_copies.get(&archives[*name])?;
-            Some((name.to_string(), older.to_string()))
+            let path = &archives[*name];
+            let why = describe_older_copy(older_copies.get(path)?, path);
+            Some((name.to_string(), why))
         });
         Some(DrillOptions {
             collection: (*group.first()?).clone(),
@@ -69,4 +71,13 @@ pub(crate) fn group_archives_by_references(
     };
     let groups = graph.groups(archives.keys());
     Ok(groups.into_iter().filter_map(options).collect())
+}
+
+/// Says what has become of the lost archive. If that is only incomplete, the text also offers the older one at `path`.
+fn describe_older_copy(older: &OlderCopy, path: &Path) -> String {
+    if older.newer.is_none() {
+        return older.to_string();
+    }
+    let drill = PrintedCommand::of(Verb::Drill, printed::absolute(path));
+    format!("{older}; back the collection up again, or drill the older archive with `{drill}`")
 }
