@@ -3,6 +3,8 @@
 //! A merge erases a stored value or vector only if the incoming data says that it is empty. All other parts that the
 //! incoming object lacks are *unstated*. `receiver` chooses the parts that a job protects; this module judges
 //! single objects, for the writes of a merge and for its comparisons alike.
+//!
+//! An unstated part is no difference, unless other rows of the same file name it: the row may have dropped that value.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -28,7 +30,7 @@ impl PartNames {
 }
 
 /// The parts of a collection's objects that an incoming object may leave unstated. The default protects nothing.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ProtectedParts {
     /// The paths of the properties that an object states by naming them, even as null.
     properties: BTreeSet<String>,
@@ -36,6 +38,8 @@ pub(crate) struct ProtectedParts {
     unwritable: BTreeSet<String>,
     /// The paths of the properties with a nested member in one of these two sets.
     parents: BTreeSet<String>,
+    /// Those `properties` that some row of the incoming file names.
+    named_in_file: BTreeSet<String>,
     /// The vectors that an object states only by having them, each with the names that it may have there.
     vectors: BTreeMap<String, Vec<String>>,
 }
@@ -56,6 +60,13 @@ impl ProtectedParts {
     /// Protects a vector from an object that has it under none of the `incoming_names`.
     pub fn add_vector(&mut self, name: String, incoming_names: Vec<String>) {
         self.vectors.insert(name, incoming_names);
+    }
+
+    /// Notes that some row of the incoming file names the properties at these `paths`. A stored value there is then a
+    /// difference from a row that does not name it.
+    pub fn add_named_in_file(&mut self, paths: &BTreeSet<String>) {
+        let named = paths.intersection(&self.properties);
+        self.named_in_file.extend(named.cloned());
     }
 
     fn add_parents_of(&mut self, path: &str) {
@@ -164,9 +175,9 @@ impl ProtectedParts {
         Ok(collector.partial)
     }
 
-    /// Shows `visit` those `stored` objects that have an `incoming` one, without the parts that it leaves unstated.
-    /// Returns, for each object of which anything was hidden, the hidden parts that are not empty. Overwriting the
-    /// object would erase these.
+    /// Shows `visit` those `stored` objects that have an `incoming` one, without the unstated parts that are no
+    /// difference. Returns, for each object with unstated parts, those that are not empty. Overwriting the object would
+    /// erase these.
     pub fn walk_stated_parts(
         &self,
         stored: &dyn Walk,
@@ -260,15 +271,17 @@ struct StatedPartsFilter<'a> {
 
 impl StatedPartsFilter<'_> {
     /// The value `json` of the current object's property at `path` without its unstated members; `None` if the property
-    /// itself is unstated.
+    /// itself is unstated. A value that other rows of the file name stays.
     fn stated_value<'j>(&mut self, path: &str, json: &'j str) -> Option<Cow<'j, str>> {
         let (key, incoming) = self.object?;
         if self.protected.is_unstated_property(incoming, path) {
             let erased = self.erased.entry(key.clone()).or_default();
-            if has_value(json) {
-                erased.properties.insert(path.to_owned());
+            if !has_value(json) {
+                return None;
             }
-            return None;
+            erased.properties.insert(path.to_owned());
+            let is_dropped = self.protected.named_in_file.contains(path);
+            return is_dropped.then_some(Cow::Borrowed(json));
         }
         if !self.protected.parents.contains(path) {
             return Some(Cow::Borrowed(json));
@@ -377,6 +390,51 @@ mod tests {
         ] {
             let [incoming, stored] = [incoming, stored].map(|it| format!(r#""properties":{it}"#));
             assert_eq!(erased(&incoming, &stored), expected, "{incoming} {stored}");
+        }
+    }
+
+    #[test]
+    fn a_stored_value_that_other_rows_name_is_compared() {
+        let mut protected = ProtectedParts::default();
+        for path in ["sale", "tags", "shelf", "meta", "meta.a", "meta.b"] {
+            protected.add_property(path.to_owned());
+        }
+        protected.add_unwritable_property("hash".to_owned());
+        let in_file = ["sale", "tags", "hash", "meta", "meta.a"];
+        protected.add_named_in_file(&in_file.map(str::to_owned).into());
+
+        let incoming = object(r#""properties":{"meta":{}}"#);
+        let stored = object(
+            r#""properties":{"sale":1,"tags":[],"shelf":2,"hash":"h","meta":{"a":3,"b":4}}"#,
+        );
+        let named = protected.names_in_partial_objects(&incoming, &[Key::of(ObjectId::NIL)].into());
+        let mut compared = Properties::default();
+        protected
+            .walk_stated_parts(&stored, &named.unwrap(), &mut compared)
+            .unwrap();
+        assert_eq!(compared.0, ["sale=1", r#"meta={"a":3}"#]);
+    }
+
+    /// Collects the visited properties as `name=json`.
+    #[derive(Default)]
+    struct Properties(Vec<String>);
+
+    impl Visit for Properties {
+        fn object(&mut self, _: &Key, _: Times) -> Result<()> {
+            Ok(())
+        }
+
+        fn property(&mut self, name: &str, json: &str) -> Result<()> {
+            self.0.push(format!("{name}={json}"));
+            Ok(())
+        }
+
+        fn vector(&mut self, _: Option<&str>, _: Vector<'_>) -> Result<()> {
+            Ok(())
+        }
+
+        fn end(&mut self) -> Result<()> {
+            Ok(())
         }
     }
 

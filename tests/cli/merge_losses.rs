@@ -388,7 +388,11 @@ fn a_row_of_json_is_refused_only_where_a_stored_value_would_go() {
     );
     for (row, flags, expected) in [
         (stored.clone(), "", stored.clone()),
-        (json!({"count": 1, "meta": {"b": 2}}), "", stored.clone()),
+        (
+            json!({"count": 1, "meta": {"a": 1}, "parts": stored["parts"]}),
+            "",
+            stored.clone(),
+        ),
         (json!({"count": 5}), "--force-schema", json!({"count": 5})),
         (
             json!({"count": "n/a", "meta": null, "parts": null}),
@@ -406,6 +410,33 @@ fn a_row_of_json_is_refused_only_where_a_stored_value_would_go() {
         import(&world, &[other.clone(), object(1, row)], flags).succeeds();
         assert_eq!(properties(&world, 1), expected);
     }
+}
+
+#[test]
+fn a_value_that_a_row_drops_is_a_difference_if_other_rows_name_it() {
+    let full = json!({"name": "old", "shelf": "top", "meta": {"a": 1, "b": 2}});
+    let world = live(&[1, 2].map(|number| object(number, full.clone())));
+    let without_shelf = json!({"name": "old", "meta": {"a": 1, "b": 2}});
+    let without_member = json!({"name": "old", "shelf": "top", "meta": {"a": 1}});
+    for (dropped, lost) in [(&without_shelf, "shelf"), (&without_member, "meta.b")] {
+        let rows = [object(1, full.clone()), object(2, dropped.clone())];
+        import(&world, &rows, "")
+            .exits(Exit::Incompatible)
+            .assert_says(&format!("would lose their values of `{lost}`"));
+
+        let rows = [1, 2].map(|number| object(number, dropped.clone()));
+        import(&world, &rows, "")
+            .succeeds()
+            .assert_has_words("2 equal");
+        assert_eq!(properties(&world, 2), full);
+    }
+
+    let rows = [object(1, full), object(2, without_shelf.clone())];
+    import(&world, &rows, "--force-schema").succeeds();
+    assert_eq!(properties(&world, 2), without_shelf);
+    import(&world, &rows, "")
+        .succeeds()
+        .assert_has_words("2 equal");
 }
 
 #[test]
@@ -433,6 +464,9 @@ fn each_table_of_a_folder_has_its_own_columns() {
     world.run(merge).exits(Exit::Incompatible);
 
     fs::write(world.at("tables/b.csv"), format!("id,name\n{},old", id(2))).unwrap();
+    world.run(merge).exits(Exit::Incompatible);
+
+    fs::write(world.at("tables/b.csv"), format!("id,name\n{},new", id(3))).unwrap();
     world.run(merge).succeeds();
     assert_eq!(properties(&world, 1), json!({"name": "new"}));
     assert_eq!(properties(&world, 2)["shelf"], "top");
@@ -461,4 +495,35 @@ fn a_merge_keeps_a_blob_hash() {
         .run(&format!("{merge} --force-schema"))
         .exits(Exit::Incomplete);
     assert_eq!(properties(&world, 1), json!({"name": "old"}));
+}
+
+#[test]
+fn only_the_check_of_a_job_ignores_blob_hashes() {
+    let world = World::over(Settings::default(), Store::new());
+    let mut schema = schema();
+    schema["class"] = json!("Live");
+    schema["properties"][1] = json!({"name": "scan", "dataType": ["blobHash"]});
+    world.store().create(&schema).unwrap();
+    import(&world, &[named(1, "old")], "").exits(Exit::Incomplete);
+    let scanned = |digits: &str| json!({"name": "old", "scan": digits.repeat(32)});
+    change(world.store(), "Live", 1, &scanned("ab"), false);
+    let archive = world.run("col backup Live -o b --verify").succeeds().path();
+    let archive = archive.display();
+    let comparisons = [
+        format!("col diff {archive} Live"),
+        format!("col verify {archive} --live"),
+    ];
+    for words in &comparisons {
+        world.run(words).succeeds();
+    }
+
+    change(world.store(), "Live", 1, &scanned("cd"), false);
+    for words in &comparisons {
+        world.run(words).exits_with_code(13).assert_has("scan");
+    }
+    // The stored digest still matches, and a restore is only incomplete.
+    world.run(&format!("col verify {archive}")).succeeds();
+    world
+        .run(&format!("col restore {archive} --name New --verify"))
+        .exits(Exit::Incomplete);
 }

@@ -170,6 +170,10 @@ impl CollectionRestore<'_> {
         facts: &'s MemberFacts,
     ) -> Result<SinkFactory<'s>> {
         let target = &self.target;
+        let spelling = self.archive.trailer().map(Trailer::id_spelling);
+        let spelling = Arc::new(OnceCell::new_with(spelling));
+        target.client.use_id_spelling(&target.name, spelling);
+
         let taken = facts.selected_archive_part()?;
         let mut hasher =
             archived_object_hasher(&target.definition, &target.renames, &taken.selection)?;
@@ -199,8 +203,10 @@ impl CollectionRestore<'_> {
     /// recorded, because a resumed job may have got `--force-schema`.
     fn protected_parts(&self, facts: &MemberFacts) -> Result<Arc<ProtectedParts>> {
         let made = &facts.result_of_create_stage()?.definition;
-        let left_out = &facts.selected_archive_part()?.selection.left_out;
-        self.request.protected_parts(&self.archive, made, left_out)
+        let taken = facts.selected_archive_part()?;
+        let left_out = &taken.selection.left_out;
+        self.request
+            .protected_parts(&self.archive, made, left_out, &taken.named)
     }
 
     /// The tenants that the restore of the part `taken` changes. With `--replace`, these include the tenants without

@@ -52,7 +52,7 @@ pub(crate) struct HashedContent {
 struct UnstatedParts {
     /// The values and vectors that overwriting the object would erase.
     erased: PartNames,
-    /// The object without its unstated parts.
+    /// The object without its unstated parts, except the values that other rows of the file name.
     rest: HashedContent,
 }
 
@@ -73,7 +73,8 @@ pub(crate) enum ContentMatch {
 
 impl HashedContent {
     /// Compares this object, which the job would write, with the one that exists in the target. Creation and update
-    /// times are ignored, and so are computed vectors that only the existing object has, and its unstated parts.
+    /// times are ignored, and so are computed vectors that only the existing object has, and its unstated parts
+    /// that no row of the file names.
     pub fn compare_with_existing(&self, existing: &HashedContent) -> ContentMatch {
         let mut found = self.compare_hashes(existing);
         if found == ContentMatch::Different

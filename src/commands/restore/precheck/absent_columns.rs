@@ -19,12 +19,14 @@ use crate::receiver::{AbsentColumns, erasable_vectors};
 
 impl RestoreOptions {
     /// The parts of existing objects that this restore erases only if the archive says that they are empty.
-    /// `absent_vectors` are those that the job leaves out of all objects.
+    /// `absent_vectors` are those that the job leaves out of all objects. `named` are the paths that the selected rows
+    /// of another program's file name, which include nested members, unlike its columns.
     pub(in crate::commands::restore) fn protected_parts(
         &self,
         archive: &Archive,
         there: &Definition,
         absent_vectors: &BTreeSet<String>,
+        named: &BTreeSet<String>,
     ) -> Result<Arc<ProtectedParts>> {
         let rules = self.rules_for_writing_target(archive);
         if self.replace || !rules.may_overwrite_existing() {
@@ -35,7 +37,10 @@ impl RestoreOptions {
                 .schema_with_renames_applied(archive.last_definition())
         };
         let source = archive.is_ours().then(renamed).transpose()?;
-        rules.protected_parts(there, source.as_ref(), self.skip_vectors, absent_vectors)
+        let mut protected =
+            rules.protected_parts(there, source.as_ref(), self.skip_vectors, absent_vectors)?;
+        Arc::make_mut(&mut protected).add_named_in_file(&(&named_properties(archive) | named));
+        Ok(protected)
     }
 
     /// True if this restore may overwrite objects with the rows of another program's file, and has no consent to the
@@ -77,8 +82,9 @@ impl ArchivePlan {
             return Ok(Arc::default());
         };
         let absent_vectors = &self.selection.left_out;
+        let named = Contents::named_paths(self.contents.get());
         self.request
-            .protected_parts(&self.archive, there, absent_vectors)
+            .protected_parts(&self.archive, there, absent_vectors, &named)
     }
 }
 

@@ -49,6 +49,9 @@ pub(in crate::commands::restore) struct Contents {
     /// The protected parts of existing objects about which some row of another program's file says nothing.
     #[serde(skip)]
     pub unstated: PartNames,
+    /// The paths of the protected properties that some row of another program's file names.
+    #[serde(skip)]
+    pub named: BTreeSet<String>,
     /// Ids that occur more than once in a document of another program, by tenant.
     #[serde(skip)]
     pub repeated: BTreeMap<Tenant, RepeatedIds>,
@@ -67,6 +70,11 @@ pub(in crate::commands::restore) struct Contents {
 }
 
 impl Contents {
+    /// The [`Contents::named`] paths of a summary; none before the archive has been read.
+    pub fn named_paths(found: Option<&Contents>) -> BTreeSet<String> {
+        found.map(|it| it.named.clone()).unwrap_or_default()
+    }
+
     /// The number of objects for which the server must compute a vector, as text; `None` if there are none. `names` are
     /// the names that the vector may have in the archive, and an archived vector in `outdated` counts as missing.
     pub fn describe_count_needing_vector(
@@ -116,6 +124,7 @@ impl Contents {
             misfits,
             misfit_objects,
             unstated,
+            named,
             // These are known only for the whole archive.
             distinct_ids: _,
             repeated: _,
@@ -143,6 +152,7 @@ impl Contents {
         self.misfit_objects += misfit_objects;
         self.unstated.properties.extend(unstated.properties);
         self.unstated.vectors.extend(unstated.vectors);
+        self.named.extend(named);
     }
 
     pub(super) fn count_object(&mut self, tenant: &Tenant) {

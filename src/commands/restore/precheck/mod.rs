@@ -14,6 +14,7 @@ pub(super) mod tenants;
 mod values;
 mod vectors;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -79,6 +80,10 @@ pub(super) struct SelectedPart {
     /// Empty in jobs of earlier releases.
     #[serde(default, skip_serializing_if = "AbsentColumns::is_empty")]
     pub protected: AbsentColumns,
+    /// The paths of the properties that a merge must not erase, and that some selected row of the file names. Empty in
+    /// jobs of earlier releases.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub named: BTreeSet<String>,
 }
 
 impl SelectedPart {
@@ -212,8 +217,10 @@ impl Precheck<'_> {
             let policy = self.session.context().policy;
             let protected = match there {
                 Some(there) if !self.archive.is_ours() => {
+                    let not_yet_known = BTreeSet::new();
+                    let left_out = &selection.left_out;
                     self.request
-                        .protected_parts(self.archive, there, &selection.left_out)?
+                        .protected_parts(self.archive, there, left_out, &not_yet_known)?
                 }
                 _ => Arc::default(),
             };

@@ -165,6 +165,7 @@ impl Visit for ObjectChecker {
         let named = std::mem::take(&mut self.named);
         self.protected
             .add_unstated(&named, &mut self.found.unstated);
+        self.found.named.extend(named.properties);
         Ok(())
     }
 

@@ -126,6 +126,7 @@ impl Precheck<'_> {
             distinct_ids: self.contents.get().and_then(|found| found.distinct_ids),
             tenants,
             protected,
+            named: Contents::named_paths(self.contents.get()),
             expired: self.contents.get().map_or(0, |found| found.expired),
             hidden: self.contents.get().map_or(0, |found| found.hidden),
         };
@@ -318,10 +319,12 @@ fn repeated_ids_sentence(repeated: &RepeatedIds) -> Option<String> {
     Some(match (repeated.ids, repeated.objects) {
         (1, more) => {
             let times = grouped(more + 1);
-            format!("id {key} is in the archive {times} times; its last object is used")
+            format!(
+                "id {key} is in the archive {times} times; its last object is used, unless it is rejected"
+            )
         }
         (ids, _) => format!(
-            "{} ids are in the archive more than once, such as {key}; the last object of each is used",
+            "{} ids are in the archive more than once, such as {key}; the last object of each is used, unless it is rejected",
             grouped(ids)
         ),
     })
