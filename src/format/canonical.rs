@@ -29,7 +29,8 @@ pub(crate) enum ComparisonHint {
     Reference(Box<ComparisonHint>),
     /// A beacon, with the only collection that it can refer to, if there is only one.
     Beacon(Option<String>),
-    /// Not compared, because a restore cannot reproduce it.
+    /// Not compared, because a restore cannot reproduce it: a blob hash, or a derived member of a phone number or a
+    /// reference.
     Ignored,
     Object(HashMap<String, ComparisonHint>),
 }
@@ -75,6 +76,17 @@ impl ComparisonHint {
                 (ComparisonHint::Object(members), Some(ComparisonHint::Object(others))) => {
                     ComparisonHint::relax_mismatched_ints(members, others)
                 }
+                _ => {}
+            }
+        }
+    }
+
+    /// Makes the hints in `all` compare blob hashes, at any depth. They are the only ignored properties.
+    pub(crate) fn compare_blob_hashes(all: &mut HashMap<String, ComparisonHint>) {
+        for hint in all.values_mut() {
+            match hint {
+                ComparisonHint::Ignored => *hint = ComparisonHint::Plain,
+                ComparisonHint::Object(members) => ComparisonHint::compare_blob_hashes(members),
                 _ => {}
             }
         }

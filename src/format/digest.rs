@@ -3,7 +3,7 @@
 //! It is Σ blake3(length-prefixed tenant, id, canonical object) mod 2^256 for each tenant, with the number of
 //! objects. Because it is a sum, lanes can run in any order, the digests of batches can be added, and an archive can
 //! be compared with a live collection in one pass. Times and blob hashes are left out, because a restore cannot
-//! reproduce them.
+//! reproduce them. Only `col diff` and `col verify --live` ask for blob hashes, and they store no digest.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::pipe::{Vector, Visit, decode_vector};
 
 /// The rules for comparing and hashing the objects of a collection, derived from its definition: mainly the types of
 /// its properties and the collection names in references. Created once and shared.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Shape {
     names: CollectionNameMapping,
     hints: HashMap<String, ComparisonHint>,
@@ -66,14 +66,16 @@ impl Shape {
 
     /// Copies this shape and adjusts it for a comparison with `other`, where a property may have another numeric type.
     pub(crate) fn with_numeric_types_aligned(&self, other: &Shape) -> Arc<Self> {
-        let mut hints = self.hints.clone();
-        ComparisonHint::relax_mismatched_ints(&mut hints, &other.hints);
-        Arc::new(Shape {
-            names: self.names.clone(),
-            hints,
-            sole_vector: self.sole_vector.clone(),
-            centroids: self.centroids.clone(),
-        })
+        let mut shape = self.clone();
+        ComparisonHint::relax_mismatched_ints(&mut shape.hints, &other.hints);
+        Arc::new(shape)
+    }
+
+    /// Copies this shape for a comparison in which blob hashes count. Its digests differ from the stored ones.
+    pub(crate) fn with_blob_hashes_compared(&self) -> Arc<Self> {
+        let mut shape = self.clone();
+        ComparisonHint::compare_blob_hashes(&mut shape.hints);
+        Arc::new(shape)
     }
 
     /// The name under which the server stores the vector `name`. An unnamed vector gets the name of the collection's

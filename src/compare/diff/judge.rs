@@ -62,6 +62,11 @@ pub(super) trait Judge: Sync {
         false
     }
 
+    /// True if the values of `blobHash` properties count. They do not in the check of a job, which cannot write them.
+    fn compares_blob_hashes(&self) -> bool {
+        false
+    }
+
     /// Returns the vectors that the target may have computed, which the other end need not have.
     fn vectors_target_may_compute(&self) -> Option<&ComputedVectors> {
         None

@@ -87,6 +87,10 @@ impl Judge for LiveJudge {
         Judgement::Differs
     }
 
+    fn compares_blob_hashes(&self) -> bool {
+        true
+    }
+
     fn classify_with_both_times(
         &self,
         change: Change,

@@ -139,6 +139,10 @@ impl Judge for StrictJudge {
     fn classify_difference(&self, _: Change, _: &Key, _: Option<Times>) -> Judgement {
         Judgement::Differs
     }
+
+    fn compares_blob_hashes(&self) -> bool {
+        true
+    }
 }
 
 fn compare_ends<'a>(

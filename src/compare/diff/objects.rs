@@ -251,6 +251,9 @@ impl Ends {
         for other in [&self.one, &self.two] {
             shape = shape.with_numeric_types_aligned(&*Shape::of(&other.definition)?);
         }
+        if round.judge.compares_blob_hashes() {
+            shape = shape.with_blob_hashes_compared();
+        }
         let ranges = Vec::from_iter(reaches.iter().map(|it| it.range.clone()));
         let feeds = end.open_sorted_feeds(
             round.session,
