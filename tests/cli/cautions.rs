@@ -82,6 +82,49 @@ fn a_merge_keeps_the_vectors_that_a_file_lacks_in_equal_objects() {
 }
 
 #[test]
+fn a_patch_to_another_model_is_refused_unless_a_flag_decides_about_the_vectors() {
+    let patch =
+        |settings: Value| json!({"vectorConfig": {"b": {"vectorizer": {MODULE: settings}}}});
+    let world = restored(&plants(
+        two_vectors(&json!({MODULE: {"model": "old"}})),
+        &named(),
+    ));
+    write(&world, "model.json", &patch(json!({"model": "new"})));
+    let address = json!({"apiEndpoint": "http://127.0.0.1:1"});
+    write(&world, "address.json", &patch(address));
+
+    let before = world.writes();
+    for (words, flags) in [
+        ("col restore plants.json --name New", "--revectorize"),
+        (
+            "col restore plants.json --name New --dry-run",
+            "--revectorize",
+        ),
+        ("col copy Plant New", "--revectorize"),
+        (
+            "col copy Plant New --sync --revectorize",
+            "--skip-vectors --revectorize",
+        ),
+    ] {
+        let ended = world
+            .run(&format!("{words} --schema-patch model.json"))
+            .exits(Exit::Incompatible);
+        ended.assert_has_words(r#"changes (`model` from "old" to "new")"#);
+        ended.assert_has_words(&format!("pass {flags} to let the server"));
+    }
+    assert_eq!(world.writes(), before);
+
+    for words in [
+        "col copy Plant Computed --schema-patch model.json --revectorize",
+        "col copy Plant Kept --schema-patch model.json --force-schema",
+        "col copy Plant Moved --schema-patch address.json",
+        "col restore plants.json --name Empty --schema-patch model.json --skip-data",
+    ] {
+        world.run(words).succeeds();
+    }
+}
+
+#[test]
 #[ignore = "thorough"]
 fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
     let patch =
@@ -98,7 +141,9 @@ fn vectors_of_an_old_model_are_left_to_the_server_or_kept_with_a_warning() {
             &patch(json!({"apiEndpoint": "http://127.0.0.1:1"})),
         );
         let ended = world
-            .run(&format!("{verb} Kept --schema-patch model.json"))
+            .run(&format!(
+                "{verb} Kept --schema-patch model.json --force-schema"
+            ))
             .succeeds();
         ended.assert_has("the old vectors `b` are kept");
         let ended = world

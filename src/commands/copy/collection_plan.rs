@@ -435,6 +435,9 @@ impl CollectionPlan {
             .moved_source_tenant()
             .map_or(&request.tenants, |_| &added);
         let follows = block.is_some() || request.catch_up || request.sync.is_some();
+        if !earlier.is_some_and(Earlier::will_be_resumed) {
+            self.refuse_vectors_of_other_model(follows)?;
+        }
         self.target
             .check_server_and_permissions(session, tenants, true, follows)
             .await?;

@@ -185,6 +185,9 @@ impl ArchivePlan {
         let request = &self.request;
         let client = &self.target.client;
         let name = &self.target.name;
+        if !earlier.is_some_and(Earlier::will_be_resumed) {
+            self.refuse_vectors_of_other_model(session)?;
+        }
         for warning in foreign_file_gaps::partition_column_warnings(self)
             .into_iter()
             .chain(foreign_file_gaps::erased_properties_warning(self))
@@ -219,6 +222,21 @@ impl ArchivePlan {
         refuse_unconfirmed_vectorization(
             questions::describe_unconfirmed_vector_cost(session, self, earlier).await?,
         )
+    }
+
+    /// Refuses to write the archived vectors into a collection to which the user's changes give another model.
+    fn refuse_vectors_of_other_model(&self, session: &Session) -> Result<()> {
+        let request = &self.request;
+        let precheck = self.new_precheck(session);
+        let writes_vectors = request.restores_objects(&self.archive)
+            && request.restores_vectors(&self.archive)
+            && !precheck.lacks_all_vectors();
+        if !writes_vectors || request.retry.is_some() || request.revectorize {
+            return Ok(());
+        }
+        let source = precheck.renamed_schema()?;
+        self.target
+            .refuse_vectors_of_other_model(&source, &BTreeSet::new(), "--revectorize")
     }
 
     /// Describes the part of the archive in `selection` for a comparison with the target collection.

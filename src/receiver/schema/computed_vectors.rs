@@ -2,8 +2,8 @@
 //! computed.
 //!
 //! A job leaves the vectors that it does not take from the source out of its selection, so that they are neither
-//! written nor compared. This module also words what the plan says about them: which old vectors are kept although
-//! their model changes, and which ones the server will compute, from which properties.
+//! written nor compared. This module refuses to give another model the old vectors, and words what the plan says:
+//! which outdated vectors are kept, and which ones the server will compute, from which properties.
 
 use std::collections::BTreeSet;
 
@@ -240,6 +240,42 @@ pub(crate) struct VectorComputation<'a> {
 }
 
 impl TargetPlan {
+    /// Refuses a job that changes the model of a vector and still writes the values of the `source`, unless it has
+    /// `--force-schema`. The properties of `source` must have their new names already. `recomputed` are the vectors that
+    /// the job leaves to the server, and `flags` would add this one to them.
+    pub fn refuse_vectors_of_other_model(
+        &self,
+        source: &Definition,
+        recomputed: &BTreeSet<String>,
+        flags: &str,
+    ) -> Result<()> {
+        if self.rules.force_schema {
+            return Ok(());
+        }
+        let wanted = &self.fitted.definition;
+        for new in Vectorizer::all_in_schema(wanted)? {
+            if !recomputed.contains(&new.vector)
+                && let Some(in_source) = vector_name_in_source(source, wanted, &new.vector)?
+                && let Some(old) = Vectorizer::find_for_vector(source, &in_source)?
+                && let Some(change) = old.describe_other_model(&new)
+            {
+                let vectors = vectors_label_for_message(&new.vector);
+                let message = format!(
+                    "the vectorizer of `{}` changes ({change}), so with the old {vectors} \
+                     searches by text would return wrong objects",
+                    self.name
+                );
+                let hint = format!(
+                    "pass {flags} to let the server compute new vectors, which may cost money, or \
+                     --force-schema to keep the old ones"
+                );
+                let error = incompatible_error(message, hint);
+                return Err(error.advising(&[AdvisedOption::Revectorize]));
+            }
+        }
+        Ok(())
+    }
+
     /// The warning that vector searches will not find the written objects, because none has a vector in the `place` that
     /// they come from. `None` if the `target` schema has no vector index, or a module computes a vector.
     pub fn no_vectors_warning(&self, target: &Definition, place: &str) -> Result<Option<Caution>> {

@@ -117,6 +117,27 @@ impl Vectorizer {
     /// this one; `None` if there is none. `has_defaults` is true if a server has filled in the defaults of `new`; a
     /// setting that this vectorizer lacks is then no difference.
     pub fn describe_model_change(&self, new: &Vectorizer, has_defaults: bool) -> Option<String> {
+        self.describe_change(new, has_defaults, |name| {
+            let is_set = |it: &Vectorizer| !it.settings[name].is_null();
+            setting_chooses_model(name)
+                || setting_chooses_input(name)
+                || name == "vectorizeClassName" && is_set(self) && is_set(new)
+        })
+    }
+
+    /// Describes why the `new` vectorizer has another model, so that its vectors cannot be compared with those of this
+    /// one; `None` if at most its input changes.
+    pub fn describe_other_model(&self, new: &Vectorizer) -> Option<String> {
+        self.describe_change(new, false, setting_chooses_model)
+    }
+
+    /// Describes the first difference in the module, or in a setting that `counts`.
+    fn describe_change(
+        &self,
+        new: &Vectorizer,
+        has_defaults: bool,
+        counts: impl Fn(&str) -> bool,
+    ) -> Option<String> {
         if !self.has_same_module_as(new) {
             return Some(format!("from `{}` to `{}`", self.module, new.module));
         }
@@ -126,9 +147,7 @@ impl Vectorizer {
             let old = &self.settings[name];
             let new = &new.settings[name];
             let differs = !(is_same_setting(old, new) || has_defaults && old.is_null());
-            let shapes = setting_affects_vectors(name)
-                || name == "vectorizeClassName" && !old.is_null() && !new.is_null();
-            (differs && shapes).then(|| format!("`{name}` from {old} to {new}"))
+            (differs && counts(name)).then(|| format!("`{name}` from {old} to {new}"))
         })
     }
 
@@ -176,22 +195,18 @@ fn module_settings_path<'a>(vector: &'a str, module: &'a str) -> Vec<&'a str> {
     }
 }
 
-/// True if the vectorizer setting with this name chooses the model or its input, and so changes the vectors, unlike an
-/// address or an account. The list covers the modules of Weaviate 1.39.
-fn setting_affects_vectors(setting: &str) -> bool {
-    const OTHERS: [&str; 7] = [
-        "deploymentId",
-        "dimensions",
-        "instruction",
-        "poolingStrategy",
-        "properties",
-        "taskType",
-        "weights",
-    ];
+/// True if the vectorizer setting with this name chooses the model, unlike an address or an account. The list covers
+/// the modules of Weaviate 1.39.
+fn setting_chooses_model(setting: &str) -> bool {
     let is_model = setting.starts_with("model") || setting.ends_with("Model");
     is_model && setting != "waitForModel"
-        || setting.ends_with("Fields")
-        || OTHERS.contains(&setting)
+        || ["deploymentId", "dimensions", "poolingStrategy"].contains(&setting)
+}
+
+/// True if the vectorizer setting with this name chooses what the model reads.
+fn setting_chooses_input(setting: &str) -> bool {
+    setting.ends_with("Fields")
+        || ["instruction", "properties", "taskType", "weights"].contains(&setting)
 }
 
 /// Returns the `target` schema in which each new or changed vectorizer reads no more properties than the vectorizers of

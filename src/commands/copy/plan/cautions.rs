@@ -41,13 +41,8 @@ impl CollectionPlan {
         let mut left_out = BTreeSet::from_iter(lacking.clone());
         self.target.cautions.extend(centroids);
 
-        // A sync leaves out no single vectors, because all syncs of a standby must agree and its record holds only
-        // `--skip-vectors`.
-        let (flags, computes) = match self.request.sync {
-            Some(_) => ("--skip-vectors --revectorize", false),
-            None => ("--revectorize", self.request.revectorize),
-        };
-        if computes {
+        let flags = self.flags_for_new_vectors();
+        if self.request.revectorize && self.request.sync.is_none() {
             left_out.extend(VectorModelChange::outdated_vector_names(&models));
         }
         self.selection.left_out = recorded.unwrap_or(left_out);
@@ -67,6 +62,30 @@ impl CollectionPlan {
             .into_iter()
             .map(|it| (it, "any object".to_owned()))
             .collect())
+    }
+
+    /// The flags with which the server replaces the vectors of an old model. A sync leaves out no single vectors, because
+    /// all syncs of a standby must agree and its record holds only `--skip-vectors`.
+    fn flags_for_new_vectors(&self) -> &'static str {
+        match self.request.sync {
+            Some(_) => "--skip-vectors --revectorize",
+            None => "--revectorize",
+        }
+    }
+
+    /// Refuses to copy the source's vectors into a collection to which the user's changes give another model. For a
+    /// standby, the first sync has decided that. A job that `follows` its source may get objects even from an empty one.
+    pub fn refuse_vectors_of_other_model(&self, follows: bool) -> Result<()> {
+        let is_empty = self.seen.count == 0 && self.seen.to_activate.is_empty();
+        if self.request.skip_vectors || self.is_standby || is_empty && !follows {
+            return Ok(());
+        }
+        let reshape = &self.request.reshape;
+        self.target.refuse_vectors_of_other_model(
+            &reshape.schema_with_renames_applied(&self.ends.found.definition)?,
+            &self.selection.left_out,
+            self.flags_for_new_vectors(),
+        )
     }
 
     /// Adds cautions to the plan that say what a flag lets overwritten objects lose. `lacking` is the result of
