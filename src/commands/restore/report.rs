@@ -97,6 +97,7 @@ impl CollectionRestore<'_> {
             notes.push(format!("references are now complete in {objects}"));
         }
 
+        verdict = verdict.max(self.target.verdict_on_kept_restored_objects(notes)?);
         verdict = verdict.max(self.verdict_on_extra_objects(tally, conflicts, facts, notes));
         let has_vectorizer = !facts
             .result_of_create_stage()?
@@ -373,6 +374,7 @@ impl CollectionRestore<'_> {
             return Ok(Vec::new());
         }
         let mut remarks = self.target.ttl_and_skipped_reference_notes()?;
+        remarks.extend(self.target.refused_look_note()?);
         let unreadable = self
             .archive
             .trailer()

@@ -82,9 +82,15 @@ impl Restore<'_> {
                 all.push((facts, taken));
             }
         }
-        self.receiver
-            .folder
-            .update_state(|state| state.total = Some(expected))?;
+        self.receiver.folder.update_state(|state| {
+            state.total = Some(expected);
+            for member in &self.receiver.members {
+                if !member.archive.is_undated_foreign_file() {
+                    let archive_time = member.archive.header().started;
+                    member.target.note_start_of_restore(state, archive_time);
+                }
+            }
+        })?;
         for ((facts, taken), made) in all.into_iter().zip(create_or_check_targets(targets).await?) {
             facts.created = Some((taken, made));
         }
@@ -269,6 +275,11 @@ impl Verb for Restore<'_> {
             | Stage::SwitchAlias
             | Stage::Release
             | Stage::Sync => receiver.run_stage_per_collection(stage, job, due).await?,
+        }
+        if stage == Stage::Settle
+            && let Some(member) = receiver.members.first()
+        {
+            member.target.record_end_of_restore()?;
         }
         if stage == Stage::Release {
             self.record_verdicts(job, &facts)?;

@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use super::id_listing::IdListing;
 use super::last_writes::{OwnWrite, WriteRecorder};
 use super::original_times::OriginalUpdateTimes;
+use super::restored_objects::RestoredObjects;
 use crate::error::Result;
 use crate::job::ConflictPolicy;
 use crate::listing::versions::{Version, Versions};
@@ -60,6 +61,8 @@ pub(in crate::receiver) struct ConflictResolver {
     existing: TargetObjectReader,
     /// The original update times of the objects that earlier merges have written; set only with `--on-conflict newer`.
     ages: Option<OriginalUpdateTimes>,
+    /// The other restores whose objects look newer than they are; set only with `--on-conflict newer`.
+    restored: Option<RestoredObjects>,
     /// The start of the job in Unix milliseconds. An object with an earlier update time was not written by this job.
     began: i64,
     /// The start of the job whose rejects are sent again, in Unix milliseconds. Set only if the target has replicas,
@@ -171,6 +174,9 @@ impl ConflictResolver {
                 .transpose()?,
             equal: None,
             ages: ages.transpose()?,
+            restored: is_by_age
+                .then(|| RestoredObjects::find(target))
+                .transpose()?,
             rules,
             scope,
             existing: existing
@@ -305,6 +311,7 @@ impl ConflictResolver {
         }
         // A repeated batch finds the written objects equal, and needs this record to still count them as written.
         self.record_planned_writes(&absent, &stored, &decided)?;
+        self.record_kept_restored_objects(&ours, &stored, &decided)?;
         decided.extend(equal.into_iter().map(|key| (key, of_equal)));
 
         if let Some(ages) = &self.ages {
@@ -360,6 +367,28 @@ impl ConflictResolver {
             self.planned.make_durable()?;
         }
         Ok(())
+    }
+
+    /// Records the `stored` objects that are kept although an earlier restore may have written them from an archive that
+    /// is older than `ours`.
+    fn record_kept_restored_objects(
+        &self,
+        ours: &BTreeMap<Key, HashedContent>,
+        stored: &BTreeMap<Key, HashedContent>,
+        decided: &BTreeMap<Key, ConflictDecision>,
+    ) -> Result<()> {
+        let Some(restored) = &self.restored else {
+            return Ok(());
+        };
+        let mut kept = Vec::new();
+        for (key, theirs) in stored {
+            if decided[key] == ConflictDecision::Keep
+                && restored.may_hide_edit(theirs.times.updated, ours[key].times.updated)
+            {
+                kept.push(key.clone());
+            }
+        }
+        restored.record_kept(&kept)
     }
 
     /// Those of the sorted `keys` that the job was about to write, each with whether its object existed then.

@@ -17,6 +17,7 @@ mod original_times;
 pub(super) mod overwrite;
 pub(super) mod pending_references;
 pub(super) mod policy;
+mod restored_objects;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
