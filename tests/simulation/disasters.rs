@@ -389,8 +389,7 @@ fn status_predicts_the_restore_of_everything() {
             .split('`')
             .find_map(|it| it.strip_prefix("elysiactl "))
             .unwrap();
-        let restored =
-            new.run(&site.with_key(&format!("{command} --from {}", site.world.at("out"))));
+        let restored = new.run(&site.with_key(command));
         let story = format!("{:#?}\n{restored:#?}", site.story);
         assert_eq!(restored.code, Some(0), "{story}");
         assert_eq!(site.owed.difference(&ids(&new)).next(), None, "{story}");
