@@ -20,7 +20,7 @@ use super::trailer::{Frame, KeyText, TenantEntry, TenantState, Trailer};
 use super::training::QuantizerTrainingStates;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::damaged;
-use crate::model::{HiddenObjects, Key, ObjectId, Tenant};
+use crate::model::{HiddenObjects, IdSpelling, Key, ObjectId, Tenant};
 use crate::pipe::Selection;
 use crate::sync::Mutex;
 
@@ -43,6 +43,7 @@ pub(crate) struct TenantsSuppliedByArchive {
     /// The notes that also apply to a part of the archive.
     cautions: Vec<String>,
     has_only_declared: bool,
+    id_spelling: IdSpelling,
     hidden: Option<HiddenObjects>,
     /// True once the stored bytes of the units were found intact.
     is_checked: bool,
@@ -77,6 +78,7 @@ impl TenantsSuppliedByArchive {
             training: training.collect(),
             cautions,
             has_only_declared: trailer.is_some_and(|it| it.has_only_declared_properties()),
+            id_spelling: trailer.map(Trailer::id_spelling).unwrap_or_default(),
             hidden: archive.objects_hidden_in_source(),
             is_checked: false,
             shown: Arc::new(Selection {
@@ -201,7 +203,7 @@ fn merge_into_trailer(
     integrity.frames.clear();
     let mut places = Vec::new();
     let mut training = BTreeMap::new();
-    let mut notes = BTreeSet::new();
+    let mut notes = BTreeSet::from_iter(Trailer::id_spelling_note(common_id_spelling(parts)));
     for (part, held) in parts.iter_mut().enumerate() {
         for (index, frame) in std::mem::take(&mut held.units) {
             places.push(UnitLocation {
@@ -233,6 +235,16 @@ fn merge_into_trailer(
         .notes
         .extend(QuantizerTrainingStates::of(training).notes());
     places
+}
+
+/// The spelling of the ids in all `parts` that supply objects; the usual one if they differ.
+fn common_id_spelling(parts: &[TenantsSuppliedByArchive]) -> IdSpelling {
+    let filled = parts.iter().filter(|it| !it.units.is_empty());
+    let mut spellings = filled.map(|it| it.id_spelling);
+    match spellings.next() {
+        Some(first) if spellings.all(|it| it == first) => first,
+        _ => IdSpelling::Usual,
+    }
 }
 
 /// Where a unit of a restore point is stored.

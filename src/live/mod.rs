@@ -7,6 +7,7 @@
 pub(crate) mod assurance;
 pub(crate) mod handle;
 pub(crate) mod health;
+pub(crate) mod id_spelling;
 pub(crate) mod identity;
 pub(crate) mod indexes;
 pub(crate) mod lookup;

@@ -9,6 +9,7 @@ mod definitions;
 mod filter;
 #[cfg(test)]
 mod fuzz_tests;
+mod id_spelling;
 mod ids;
 mod json;
 pub(crate) mod key;
@@ -27,6 +28,7 @@ pub(crate) use access::{
 pub(crate) use address::Address;
 pub(crate) use beacon::{Beacon, Renames};
 pub(crate) use filter::{Evaluation, Filter};
+pub(crate) use id_spelling::IdSpelling;
 pub use ids::IdSet;
 pub(crate) use json::is_same_setting;
 pub(crate) use json::{

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::id_spelling::IdSpelling;
 use crate::error::{Error, Kind, Result};
 
 /// The 16 bytes of an object's UUID, in the order of the server's cursor.
@@ -38,18 +39,14 @@ impl ObjectId {
         text
     }
 
+    /// The id as a text in this spelling.
+    pub(crate) fn spelled(self, spelling: IdSpelling) -> String {
+        spelling.encode(self.0, &mut [0; 36]).to_owned()
+    }
+
     /// The texts for which a filter asks in order to find an application's object: either case, with and without hyphens.
-    ///
-    /// The server's index holds an id as its writer spelled it, although every reply has the usual spelling (1.39).
-    /// These texts miss only the rare ids in braces, with `urn:uuid:` or in mixed case.
     pub(crate) fn spellings(self) -> [String; 4] {
-        let uuid = uuid::Uuid::from_bytes(self.0);
-        [
-            format!("{:x}", uuid.hyphenated()),
-            format!("{:X}", uuid.hyphenated()),
-            format!("{:x}", uuid.simple()),
-            format!("{:X}", uuid.simple()),
-        ]
+        IdSpelling::ALL.map(|spelling| self.spelled(spelling))
     }
 
     /// The id as a number, for calculating ranges.

@@ -1,8 +1,11 @@
-//! The server's filter finds an id only as its writer spelled it. That causes no false repair and no slow clear.
+//! The server's filter finds an id only as its writer spelled it. That causes no false repair and no slow clear, and
+//! a target gets the spelling that the ids of its source share.
 
-use elysiactl::sandbox::{Rule, Settings, When, sample_id};
-use serde_json::json;
-use support::program::World;
+use std::ops::Range;
+
+use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_id};
+use serde_json::{Value, json};
+use support::program::{Moment, World};
 use uuid::Uuid;
 
 const OBJECTS: usize = 24;
@@ -76,4 +79,125 @@ fn a_clear_divides_a_filter_that_is_too_large_for_a_gateway() {
     world.sandbox.faults().add(refusal);
     world.run("col clear Doc --method by-id --force").succeeds();
     assert_eq!(world.store().count("Doc"), 0);
+}
+
+/// Writes the objects with these numbers to `Doc`, each in the spelling that `spelling_of` gives its number.
+fn write_docs(
+    world: &World,
+    tenant: &str,
+    numbers: Range<usize>,
+    spelling_of: impl Fn(usize) -> usize,
+) {
+    let object = |at| {
+        let id = spelled(sample_id("Doc", 1, at), spelling_of(at));
+        let mut object =
+            json!({"class": "Doc", "id": id, "properties": {"title": "text"}, "vector": [10, at]});
+        if !tenant.is_empty() {
+            object["tenant"] = tenant.into();
+        }
+        object
+    };
+    let body = json!({"objects": Vec::from_iter(numbers.map(object))});
+    support::post(world.sandbox.addr(), "/v1/batch/objects", &body.to_string());
+}
+
+fn empty_docs(has_tenants: bool) -> World {
+    let world = World::new(Settings::default());
+    let schema = json!({
+        "class": "Doc", "vectorizer": "none", "multiTenancyConfig": {"enabled": has_tenants},
+        "properties": [{"name": "title", "dataType": ["text"]}],
+    });
+    world.store().create(&schema).unwrap();
+    world
+}
+
+/// The number of objects in `name` that a filter finds by this spelling of their ids.
+fn found(world: &World, name: &str, tenant: &str, spelling: usize) -> usize {
+    let ids = Value::from_iter((0..OBJECTS).map(|at| spelled(sample_id("Doc", 1, at), spelling)));
+    let filter = json!({"path": ["id"], "operator": "ContainsAny", "valueTextArray": ids});
+    let body =
+        json!({"dryRun": true, "output": "verbose", "match": {"class": name, "where": filter}});
+    let path = match tenant {
+        "" => "/v1/batch/objects".to_owned(),
+        tenant => format!("/v1/batch/objects?tenant={tenant}"),
+    };
+    let reply = support::send(world.sandbox.addr(), "DELETE", &path, &body.to_string());
+    reply.matches("DRYRUN").count()
+}
+
+#[test]
+fn a_restore_a_copy_and_a_sync_write_the_spelling_that_all_ids_share() {
+    for (spelling, world) in [(1, empty_docs(false)), (2, empty_docs(false).over_rest())] {
+        write_docs(&world, "", 0..OBJECTS - 1, |_| spelling);
+        world.run("col copy Doc Standby --sync").succeeds();
+        write_docs(&world, "", OBJECTS - 1..OBJECTS, |_| spelling);
+        for words in [
+            "col copy Doc Standby --sync",
+            "col copy Doc Copy --verify",
+            "col backup Doc",
+            "col restore latest --name Restored --verify",
+        ] {
+            world.run(words).succeeds();
+        }
+        for name in ["Standby", "Copy", "Restored"] {
+            assert_eq!(found(&world, name, "", spelling), OBJECTS, "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_mixture_and_a_refused_probe_give_the_usual_spelling() {
+    let mixed = empty_docs(false);
+    write_docs(&mixed, "", 0..OBJECTS, |at| usize::from(at > 0));
+    let refusing = empty_docs(false).over_rest();
+    write_docs(&refusing, "", 0..OBJECTS, |_| 1);
+    let refusal = Rule::new("POST", "/v1/graphql", When::Always, support::status(403));
+    refusing.sandbox.faults().add(refusal);
+    for world in [mixed, refusing] {
+        world.run("col copy Doc Copy --batch-size 2").succeeds();
+        assert_eq!(found(&world, "Copy", "", 0), OBJECTS);
+    }
+}
+
+#[test]
+fn a_probe_that_fails_is_repeated_and_fails_no_backup() {
+    for (when, spelling) in [(When::Nth(1..=1), 1), (When::Always, 0)] {
+        let world = empty_docs(false);
+        write_docs(&world, "", 0..OBJECTS, |_| 1);
+        let search = "/v1/graphql#/weaviate.v1.Weaviate/Search";
+        let failure = Rule::new("POST", search, when, support::unavailable());
+        world.sandbox.faults().add(failure);
+        world.run("col backup Doc --retry-for 1s").succeeds();
+        world.sandbox.faults().clear();
+        world.run("col restore latest --name Restored").succeeds();
+        assert_eq!(found(&world, "Restored", "", spelling), OBJECTS);
+    }
+}
+
+#[test]
+#[ignore = "thorough"]
+fn the_spelling_outlasts_a_kill_inactive_tenants_and_a_restore_point() {
+    let world = empty_docs(true);
+    world.store().add_tenant("Doc", "a", Activity::Hot);
+    write_docs(&world, "a", 0..OBJECTS, |_| 3);
+    world.store().set_activity("Doc", "a", Activity::Cold);
+    world
+        .run("col backup Doc -o b --activate-tenants")
+        .succeeds();
+    world.store().add_tenant("Doc", "b", Activity::Hot);
+    world.run("col backup Doc -o b --skip-inactive").succeeds();
+
+    for (name, words) in [
+        (
+            "Restored",
+            "col restore --from b --latest Doc --name Restored",
+        ),
+        ("Copy", "col copy Doc Copy --activate-tenants"),
+    ] {
+        let words = format!("{words} --batch-size 4 --workers 1 --resume");
+        world.run_killed(&words, 3, ("POST", "/v1/batch/objects"), Moment::After);
+        world.run(&words).succeeds();
+        world.store().set_activity(name, "a", Activity::Hot);
+        assert_eq!(found(&world, name, "a", 3), OBJECTS, "{name}");
+    }
 }

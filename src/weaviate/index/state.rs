@@ -242,7 +242,7 @@ impl Client {
         let Some(first) = keys.first() else {
             return Ok(false);
         };
-        let ids = keys.iter().map(|key| key.id.to_string()).collect();
+        let ids = self.ids_for_filter(name, keys);
         let results = self
             .send_deletion_by_ids(name, &first.tenant, ids, false)
             .await?;

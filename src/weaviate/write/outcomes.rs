@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::count::counted;
 use crate::error::{Error, Kind, Reaction, Result};
-use crate::model::Key;
+use crate::model::{Key, ObjectId};
 use crate::pipe::server_time;
 use crate::weaviate::checks::unloaded::UnloadedPart;
 use crate::weaviate::http::text::sanitize_and_truncate;
@@ -150,7 +150,8 @@ pub(in crate::weaviate) fn outcomes_from_rest_reply<'a>(
     }
     let mut outcomes = Vec::with_capacity(stored.len());
     for (stored, key) in stored.iter().zip(keys) {
-        if stored.id != key.id.to_string() {
+        // The server repeats an id as it was spelled.
+        if ObjectId::parse(&stored.id).ok() != Some(key.id) {
             return Err(unreadable(&format!(
                 "it has a result for object {} instead of {key}",
                 stored.id
@@ -254,7 +255,6 @@ fn read_failure(failure: &[u8]) -> Result<(usize, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::ObjectId;
     use crate::weaviate::wire::protobuf::WriteProtobufFields;
 
     fn failures(list: &[(u64, &str)]) -> Vec<u8> {

@@ -8,7 +8,7 @@ use support::program::{Exit, start};
 use super::world_of;
 
 #[test]
-fn a_small_verified_collection_takes_16_requests_to_the_server() {
+fn a_small_verified_collection_takes_17_requests_to_the_server() {
     let requests = |collections| {
         let world = world_of(collections);
         let mut command = world.command("col backup --all -o b --verify --batch-size 100");
@@ -19,7 +19,7 @@ fn a_small_verified_collection_takes_16_requests_to_the_server() {
     };
     let one = requests(1);
     let three = requests(3);
-    assert!(three.len() <= one.len() + 2 * 16, "{one:#?} {three:#?}");
+    assert!(three.len() <= one.len() + 2 * 17, "{one:#?} {three:#?}");
 }
 
 #[test]

@@ -345,9 +345,10 @@ async fn a_hundred_tenants_are_counted_by_one_request() {
         let name = format!("t{number:03}");
         sandbox.store().set_activity("Kind", &name, Activity::Hot);
     }
-    // The comparison of the counts needs two requests before the backup and two after it.
-    let fifth = Rule::new("POST", "/v1/graphql", When::Nth(5..=1_000), unavailable());
-    sandbox.faults().add(fifth);
+    // The comparison of the counts needs two requests before the backup and two after it. One more asks how the ids
+    // are spelled.
+    let sixth = Rule::new("POST", "/v1/graphql", When::Nth(6..=1_000), unavailable());
+    sandbox.faults().add(sixth);
     let folder = tempfile::tempdir().unwrap();
     let mut session = session(&folder.path().join("state"));
     session.policy.patience = Some(std::time::Duration::from_millis(50));

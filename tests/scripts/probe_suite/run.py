@@ -4,7 +4,7 @@ import inspect
 import textwrap
 
 # Importing these modules fills the catalogue.
-from . import deletions, indexes, read_only_mode, replicas, roles, schemas, texts, vectorizers, writes  # noqa: F401
+from . import deletions, indexes, read_only_mode, replicas, roles, schemas, spellings, texts, vectorizers, writes  # noqa: F401
 from .api import Api, Node
 from .catalogue import PROBES
 

@@ -28,12 +28,14 @@ use crate::weaviate::tenant_memory::TenantListCache;
 mod absence;
 pub(in crate::weaviate) mod confirmations;
 mod groups;
+pub(in crate::weaviate) mod id_spellings;
 mod repeats;
 pub(in crate::weaviate) mod requests;
 mod round_trips;
 pub(in crate::weaviate) mod server_facts;
 
 use confirmations::{GrpcConfirmations, SameServerEvidence};
+use id_spellings::IdSpellings;
 use server_facts::{
     CachedServerInfo, CountMethodAvailability, GrpcRetrySchedule, MissingReplicas,
     SharedServerState,
@@ -91,6 +93,7 @@ pub struct Client {
     pub(in crate::weaviate) lists_nodes_late: OnceLock<bool>,
     pub(in crate::weaviate) tenant_lists: Arc<TenantListCache>,
     pub(in crate::weaviate) loading: CollectionLoadTracker,
+    pub(in crate::weaviate) id_spellings: IdSpellings,
     replicas: Replicas,
     /// A client for the address of each node, if they were given.
     pub(in crate::weaviate) nodes: Vec<Client>,
@@ -167,6 +170,7 @@ impl Client {
             lists_nodes_late: OnceLock::new(),
             tenant_lists: Arc::default(),
             loading: CollectionLoadTracker::default(),
+            id_spellings: IdSpellings::default(),
             replicas: Replicas::default(),
             nodes: Vec::new(),
             replicated: ReplicatedCollections::default(),

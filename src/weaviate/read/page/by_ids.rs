@@ -11,9 +11,7 @@ use crate::weaviate::grpc::{GrpcClient, Method};
 use crate::weaviate::http::client::Client;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::page::{ObjectDataLocation, ReadPage, ReadPlan, size_of_search};
-use crate::weaviate::read::search_page::{
-    GrpcSearchPage, RequestedParts, add_id_filter, with_id_filter,
-};
+use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_filter};
 
 /// The number of objects that are requested one by one at the same time.
 const PARALLEL_OBJECT_READS: usize = 8;
@@ -121,8 +119,9 @@ impl Client {
         keys: &[Key],
         parts: RequestedParts,
     ) -> Result<GrpcSearchPage> {
-        let search = request.encode_grpc_search(parts);
-        let reply = self.call(grpc, Method::Search, with_id_filter(&search, keys));
+        let mut search = request.encode_grpc_search(parts).to_vec();
+        add_id_filter(&mut search, self.ids_for_filter(request.collection, keys));
+        let reply = self.call(grpc, Method::Search, search.into());
         GrpcSearchPage::parse(reply.await?, request.tenant)
     }
 }

@@ -414,7 +414,10 @@ impl CollectionSource {
     ) -> Result<Page> {
         let (from, until) = remaining_key_range(lane, cursor)?;
         if let Some(ids) = self.ids_to_read_directly() {
-            return self.page_of_ids(ids, from, until, budget).await;
+            let page = self.page_of_ids(ids, from, until, budget).await?;
+            let keys = self.keys_on_server(&page.keys);
+            erased(self.client.run_due_spelling_probe(&self.name, &keys)).await?;
+            return Ok(page);
         }
         let mut read_ahead = self.read_aheads().remove(&lane.id).unwrap_or_default();
         let objects = budget.objects.max(1);
@@ -425,6 +428,7 @@ impl CollectionSource {
             .await;
         self.drop_unused_replies(early);
         if let Ok(page) = &page {
+            erased(self.client.run_due_spelling_probe(&self.name, &page.keys)).await?;
             if self.later_plan.is_some()
                 && let Some(key) = page.keys.last()
             {

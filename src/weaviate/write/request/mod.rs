@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Key, TOO_DEEP, Times, is_too_deep};
+use crate::model::{CollectionName, IdSpelling, Key, TOO_DEEP, Times, is_too_deep};
 use crate::pipe::{Buffer, Buffers, Vector, Visit};
 
 use crate::weaviate::api::properties::{PropertyRules, ValueToWrite};
@@ -133,7 +133,8 @@ impl EncodedBatchRequest {
 
 /// Encodes one object in one format. Properties and vectors may come in any order.
 pub(in crate::weaviate) trait EncodeObject {
-    fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()>;
+    fn begin(&mut self, collection: &CollectionName, key: &Key, spelling: IdSpelling)
+    -> Result<()>;
     fn property(&mut self, name: &str, json: &str) -> Result<()>;
     /// Adds a vector to the object. Returns a reason if the format does not support the vector.
     fn vector(&mut self, name: Option<&str>, vector: Vector<'_>) -> Result<Option<&'static str>>;
@@ -144,6 +145,7 @@ pub(in crate::weaviate) trait EncodeObject {
 /// A visitor that encodes the objects of a page for the server, and records which ones cannot be sent.
 pub(in crate::weaviate) struct RequestWriter<'a> {
     collection: &'a CollectionName,
+    id_spelling: IdSpelling,
     rules: (&'a PropertyRules, &'a Requirements),
     /// The names of the object's vectors, as far as they matter.
     vectors: Vec<String>,
@@ -163,6 +165,7 @@ impl<'a> RequestWriter<'a> {
     ) -> Self {
         RequestWriter {
             collection,
+            id_spelling: IdSpelling::Usual,
             rules,
             vectors: Vec::new(),
             object: match request.protocol {
@@ -173,6 +176,14 @@ impl<'a> RequestWriter<'a> {
             key: None,
             refusal: None,
             refusals: Vec::new(),
+        }
+    }
+
+    /// Makes the writer spell all ids in this way.
+    pub fn with_id_spelling(self, id_spelling: IdSpelling) -> Self {
+        RequestWriter {
+            id_spelling,
+            ..self
         }
     }
 
@@ -196,7 +207,7 @@ impl Visit for RequestWriter<'_> {
         self.key = Some(key.clone());
         self.refusal = None;
         self.vectors.clear();
-        self.object.begin(self.collection, key)
+        self.object.begin(self.collection, key, self.id_spelling)
     }
 
     /// Encodes a property. A value that cannot be encoded (an incomplete surrogate pair, 1e999) affects only its own

@@ -1,7 +1,7 @@
 //! Encodes objects for REST: JSON with vectors as decimal numbers that parse to the same bits.
 
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Key};
+use crate::model::{CollectionName, IdSpelling, Key};
 use crate::pipe::Vector;
 use crate::weaviate::write::request::EncodeObject;
 
@@ -16,14 +16,19 @@ pub(in crate::weaviate) struct RestObjectEncoder {
 }
 
 impl EncodeObject for RestObjectEncoder {
-    fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()> {
+    fn begin(
+        &mut self,
+        collection: &CollectionName,
+        key: &Key,
+        spelling: IdSpelling,
+    ) -> Result<()> {
         self.text.clear();
         self.has_members = false;
         self.legacy.clear();
         self.named.clear();
-        self.text.extend_from_slice(
-            format!("{{\"class\":\"{collection}\",\"id\":\"{}\"", key.id).as_bytes(),
-        );
+        let id = key.id.spelled(spelling);
+        self.text
+            .extend_from_slice(format!("{{\"class\":\"{collection}\",\"id\":\"{id}\"").as_bytes());
         if let Some(tenant) = key.tenant.name() {
             self.text.extend_from_slice(b",\"tenant\":");
             serde_json::to_writer(&mut self.text, tenant).map_err(unwritable_object_error)?;

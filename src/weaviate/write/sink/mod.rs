@@ -478,7 +478,8 @@ impl CollectionSink {
             &mut batch.request,
             &self.name,
             (&self.rules, &self.requirements),
-        );
+        )
+        .with_id_spelling(self.client.id_spelling(&self.name));
         walk(&mut writer)?;
         let refusals = std::mem::take(&mut writer.refusals);
         let settled = refusals

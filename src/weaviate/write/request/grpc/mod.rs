@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::error::{Error, Kind, Result};
-use crate::model::{CollectionName, Key, plain_json_string};
+use crate::model::{CollectionName, IdSpelling, Key, plain_json_string};
 use crate::pipe::{Vector, decode_vector};
 use crate::weaviate::wire::members::for_each_json_member;
 use crate::weaviate::wire::protobuf::WriteProtobufFields;
@@ -70,11 +70,18 @@ impl Default for GrpcObjectEncoder {
 }
 
 impl EncodeObject for GrpcObjectEncoder {
-    fn begin(&mut self, collection: &CollectionName, key: &Key) -> Result<()> {
+    fn begin(
+        &mut self,
+        collection: &CollectionName,
+        key: &Key,
+        spelling: IdSpelling,
+    ) -> Result<()> {
         self.head.clear();
         self.properties.clear();
         self.vectors.clear();
-        self.head.add_bytes(1, &key.id.to_ascii());
+        let mut buffer = [0; 36];
+        let id = spelling.encode(key.id.0, &mut buffer);
+        self.head.add_bytes(1, id.as_bytes());
         self.head.add_bytes(4, collection.as_str().as_bytes());
         if let Some(tenant) = key.tenant.name() {
             self.head.add_bytes(5, tenant.as_bytes());

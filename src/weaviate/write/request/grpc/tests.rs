@@ -124,7 +124,9 @@ fn top_of(fields: &ObjectFields) -> Value {
 
 fn written(object: &mut GrpcObjectEncoder, key: &Key, properties: &Value) -> Vec<u8> {
     let collection = CollectionName::parse("Kind").expect("a name");
-    object.begin(&collection, key).expect("a beginning");
+    object
+        .begin(&collection, key, IdSpelling::Usual)
+        .expect("a beginning");
     for (name, value) in properties.as_object().expect("an object") {
         object
             .property(name, &value.to_string())
@@ -165,7 +167,7 @@ proptest! {
         let bytes: Vec<u8> = bits.iter().flat_map(|bits| bits.to_le_bytes()).collect();
         let mut object = GrpcObjectEncoder::default();
         let collection = CollectionName::parse("Kind").expect("a name");
-        object.begin(&collection, &Key::of(ObjectId::NIL)).expect("a beginning");
+        object.begin(&collection, &Key::of(ObjectId::NIL), IdSpelling::Usual).expect("a beginning");
         let rows = [&bytes[..], &bytes[..]].concat();
         let multi = Vector::Multi { dimensions: bits.len(), rows: &rows };
         for (name, vector) in [(None, Vector::Single(&bytes)), (Some(&*name), Vector::Single(&bytes)), (Some("rows"), multi)] {

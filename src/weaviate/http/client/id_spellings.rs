@@ -1,0 +1,32 @@
+//! What a client knows about the spelling of the ids in the collections of its job.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+
+use tokio::sync::OnceCell;
+
+use crate::error::Result;
+use crate::model::{CollectionName, IdSpelling};
+use crate::sync::Mutex;
+
+/// The spelling of a source's ids, once it is known. The target of a copy shares it.
+pub(crate) type SharedIdSpelling = Arc<OnceCell<IdSpelling>>;
+
+/// Makes an unusual spelling durable, before any object is written in it.
+pub(crate) type RecordIdSpelling = Box<dyn Fn(IdSpelling) -> Result<()> + Send + Sync>;
+
+/// The order to find out how the ids of a source are spelled.
+pub(in crate::weaviate) struct SpellingProbe {
+    pub found: SharedIdSpelling,
+    pub record: RecordIdSpelling,
+    /// The number of transient errors so far.
+    pub failures: AtomicU32,
+}
+
+/// The spellings of the collections that a job reads or writes, and the probes of those that it reads.
+#[derive(Default)]
+pub(in crate::weaviate) struct IdSpellings {
+    pub known: Mutex<HashMap<CollectionName, SharedIdSpelling>>,
+    pub probes: Mutex<HashMap<CollectionName, Arc<SpellingProbe>>>,
+}

@@ -1,0 +1,189 @@
+//! Finds out how the ids of a source are spelled, so that a target gets the same spelling.
+//!
+//! No reply shows a spelling, but a filter finds an id only as it was written. So one filter asks for the ids of the first
+//! page that a job reads, while its tenant is active. Only if it misses some, further filters ask for the first 100 ids
+//! of that tenant in each spelling. A mixture and a refused filter count as the usual spelling, which is also the only
+//! one that replicas store.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use serde_json::{Value, json};
+use tokio::sync::OnceCell;
+
+use crate::error::{Error, Result};
+use crate::model::{CollectionName, IdSpelling, Key, ObjectId, Tenant};
+use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::grpc::Method;
+use crate::weaviate::http::client::Client;
+use crate::weaviate::http::client::id_spellings::{
+    RecordIdSpelling, SharedIdSpelling, SpellingProbe,
+};
+use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_filter};
+
+/// The number of ids that must share a spelling.
+const PROBED_IDS: u32 = 100;
+/// The number of transient errors after which a probe counts as refused, because a gateway may never pass it on.
+const MAX_FAILURES: u32 = 3;
+
+impl Client {
+    /// Makes the next page of the collection find out how its ids are spelled, unless that is `known`.
+    pub(crate) fn probe_id_spelling_of(
+        &self,
+        name: &CollectionName,
+        known: Option<IdSpelling>,
+        record: RecordIdSpelling,
+    ) -> SharedIdSpelling {
+        let found = Arc::new(OnceCell::new_with(known));
+        let probe = Arc::new(SpellingProbe {
+            found: found.clone(),
+            record,
+            failures: AtomicU32::new(0),
+        });
+        self.id_spellings.probes.lock().insert(name.clone(), probe);
+        self.use_id_spelling(name, found.clone());
+        found
+    }
+
+    /// Makes batches write the ids of the collection in this spelling.
+    pub(crate) fn use_id_spelling(&self, name: &CollectionName, spelling: SharedIdSpelling) {
+        let mut known = self.id_spellings.known.lock();
+        known.insert(name.clone(), spelling);
+    }
+
+    /// The spelling in which batches write the ids of the collection.
+    pub(in crate::weaviate) fn id_spelling(&self, name: &CollectionName) -> IdSpelling {
+        if self.replication(name).is_some() {
+            return IdSpelling::Usual;
+        }
+        let known = self.id_spellings.known.lock();
+        let spelling = known.get(name).and_then(|it| it.get().copied());
+        spelling.unwrap_or_default()
+    }
+
+    /// The texts for a filter on these keys: each id as usual, and in the collection's spelling if that is another.
+    pub(in crate::weaviate) fn ids_for_filter(
+        &self,
+        name: &CollectionName,
+        keys: &[Key],
+    ) -> Vec<String> {
+        let mut ids = Vec::from_iter(keys.iter().map(|key| key.id.to_string()));
+        let spelling = self.id_spelling(name);
+        if spelling != IdSpelling::Usual {
+            ids.extend(keys.iter().map(|key| key.id.spelled(spelling)));
+        }
+        ids
+    }
+
+    /// Runs the probe that the collection is waiting for, if any, with the `keys` of a page that was just read. It fails
+    /// only during an outage of the server, after which the page is read again, or if the job cannot record the result.
+    pub(in crate::weaviate) async fn run_due_spelling_probe(
+        &self,
+        name: &CollectionName,
+        keys: &[Key],
+    ) -> Result<()> {
+        let probe = self.id_spellings.probes.lock().get(name).cloned();
+        let (Some(probe), Some(first), None) = (probe, keys.first(), self.replication(name)) else {
+            return Ok(());
+        };
+        let run = || async {
+            let spelling = loop {
+                match self.find_id_spelling(name, &first.tenant, keys).await {
+                    Err(error)
+                        if error.is_transient()
+                            && probe.failures.fetch_add(1, Ordering::Relaxed) < MAX_FAILURES =>
+                    {
+                        if !self.is_ready().await {
+                            // A new error, so that nobody blames the size or the objects of the page.
+                            return Err(Error::transient(error.message().to_owned()));
+                        }
+                    }
+                    found => break found.unwrap_or_default(),
+                }
+            };
+            if spelling != IdSpelling::Usual {
+                (probe.record)(spelling)?;
+            }
+            Ok(spelling)
+        };
+        probe.found.get_or_try_init(run).await?;
+        Ok(())
+    }
+
+    /// The spelling that the first ids of `tenant` share. `page` begins with keys of that tenant.
+    async fn find_id_spelling(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        page: &[Key],
+    ) -> Result<IdSpelling> {
+        let of_tenant = page.iter().take_while(|key| key.tenant == *tenant);
+        let some = Vec::from_iter(of_tenant.take(PROBED_IDS as usize).cloned());
+        if self.finds_all(name, &some, IdSpelling::Usual).await? {
+            return Ok(IdSpelling::Usual);
+        }
+
+        // The page may be short, or begin anywhere.
+        let first = self.first_keys(name, tenant, PROBED_IDS).await?;
+        for spelling in IdSpelling::ALL {
+            if self.finds_all(name, &first, spelling).await? {
+                return Ok(spelling);
+            }
+        }
+        Ok(IdSpelling::Usual)
+    }
+
+    /// True if a filter on this spelling finds all `keys`, which must be of one active tenant.
+    async fn finds_all(
+        &self,
+        name: &CollectionName,
+        keys: &[Key],
+        spelling: IdSpelling,
+    ) -> Result<bool> {
+        let Some(Key { tenant, .. }) = keys.first() else {
+            return Ok(true);
+        };
+        let request = PageRequest {
+            collection: name,
+            tenant,
+            after: None,
+            limit: u32::try_from(keys.len()).unwrap_or(u32::MAX),
+        };
+        let ids = Vec::from_iter(keys.iter().map(|key| key.id.spelled(spelling)));
+
+        let found = if let Some(grpc) = self.confirmed_grpc_for(name) {
+            let mut search = request.encode_grpc_search(RequestedParts::Keys).to_vec();
+            add_id_filter(&mut search, ids);
+            let reply = self.call(grpc, Method::Search, search.into()).await?;
+            let page = GrpcSearchPage::parse(reply, tenant)?;
+            BTreeSet::from_iter(page.keys().map(|key| key.id))
+        } else {
+            self.find_spelled_ids_over_graphql(&request, ids).await?
+        };
+        Ok(keys.iter().all(|key| found.contains(&key.id)))
+    }
+
+    async fn find_spelled_ids_over_graphql(
+        &self,
+        request: &PageRequest<'_>,
+        ids: Vec<String>,
+    ) -> Result<BTreeSet<ObjectId>> {
+        let name = request.collection;
+        let limit = request.limit;
+        let ids = Value::from(ids);
+        let tenant = request.tenant.name();
+        let tenant = tenant.map_or(String::new(), |it| format!("tenant:{},", json!(it)));
+        let filter = format!(r#"where:{{path:["id"],operator:ContainsAny,valueText:{ids}}}"#);
+        let query =
+            format!("{{Get{{{name}({tenant}limit:{limit},{filter}){{_additional{{id}}}}}}}}");
+        let reply = self.graphql(&json!({"query": query})).await?;
+        let reply: Value = self.parse("find objects", &reply)?;
+
+        let Some(hits) = reply["data"]["Get"][name.as_str()].as_array() else {
+            return Err(self.refusal_error("GraphQL does not filter by ids"));
+        };
+        let id_of = |hit: &Value| ObjectId::parse(hit["_additional"]["id"].as_str()?).ok();
+        Ok(hits.iter().filter_map(id_of).collect())
+    }
+}
