@@ -38,16 +38,17 @@ NAMES = ("Source", "Source2", "Target", "ELYSIACTL_*")
 
 
 class Node:
-    """A server with the user `root`, and `tested`, who has one role."""
+    """A server with the user `root`, and `tested` and `nightly`, who have one role each."""
 
     def __init__(self, options, folder):
         self.port, self.program, self.folder = options.port, Path(options.program).resolve(), Path(folder)
         self.root, self.tested = secrets.token_hex(16), secrets.token_hex(16)
+        self.nightly = secrets.token_hex(16)
         settings = {
             "PERSISTENCE_DATA_PATH": self.folder / "data",
             "AUTHENTICATION_APIKEY_ENABLED": "true",
-            "AUTHENTICATION_APIKEY_ALLOWED_KEYS": f"{self.root},{self.tested}",
-            "AUTHENTICATION_APIKEY_USERS": "root,tested",
+            "AUTHENTICATION_APIKEY_ALLOWED_KEYS": f"{self.root},{self.tested},{self.nightly}",
+            "AUTHENTICATION_APIKEY_USERS": "root,tested,nightly",
             "AUTHORIZATION_RBAC_ENABLED": "true",
             "AUTHORIZATION_RBAC_ROOT_USERS": "root",
             "DEFAULT_VECTORIZER_MODULE": "none",
@@ -98,13 +99,13 @@ class Node:
         permissions = [{"action": action, action.split("_")[1]: {"collection": name}} for action in actions for name in NAMES]
         self.assign({"name": "tried", "permissions": permissions})
 
-    def assign(self, role):
-        """Makes this the only role of `tested`."""
-        for old in self.must("GET", "authz/users/tested/roles/db"):
-            self.must("POST", "authz/users/tested/revoke", {"roles": [old["name"]], "userType": "db"})
+    def assign(self, role, user="tested"):
+        """Makes this the only role of a user."""
+        for old in self.must("GET", f"authz/users/{user}/roles/db"):
+            self.must("POST", f"authz/users/{user}/revoke", {"roles": [old["name"]], "userType": "db"})
         call(self.port, "DELETE", f"authz/roles/{role['name']}", key=self.root)
         self.must("POST", "authz/roles", role)
-        self.must("POST", "authz/users/tested/assign", {"roles": [role["name"]], "userType": "db"})
+        self.must("POST", f"authz/users/{user}/assign", {"roles": [role["name"]], "userType": "db"})
 
     def run(self, words, key):
         with tempfile.TemporaryDirectory(dir=self.folder) as home:
@@ -172,12 +173,11 @@ def faults_of_ready_roles(node, has_tenants):
 
     archives = node.folder / f"nightly-{has_tenants}"
     node.assign(restore)
-    node.assign(backup)
-    results = [node.run(f"col backup --all --activate-tenants --with-access --verify --output {archives}", node.tested)]
+    node.assign(backup, "nightly")
+    results = [node.run(f"col backup --all --activate-tenants --with-access --verify --output {archives}", node.nightly)]
     node.must("DELETE", "aliases/Current")
     for name in NAMES[:2]:
         node.must("DELETE", f"schema/{name}")
-    node.assign(restore)
     for words in ("--all", "--all --replace --force", "--latest Source --name Target --switch-alias Current --force"):
         results.append(node.run(f"col restore --from {archives} {words} --verify", node.tested))
     for ended in results:
