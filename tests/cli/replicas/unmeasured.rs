@@ -82,12 +82,18 @@ fn add_earlier_night(world: &World, collection: &str, day: u8) -> String {
     };
     std::fs::create_dir_all(world.at("backups")).unwrap();
     let storage = Arc::new(Local::at(world.at("backups")));
-    let archive = UnfinishedArchive::new(storage, header, Format::Json, Codec::None);
+    let archive = UnfinishedArchive::new(storage, header, Format::Jsonl, Codec::Zstd);
     archive.create(SinkOptions::default()).unwrap();
     archive.seal(&[], &ending, true).unwrap();
     let name = archive.name().to_owned();
     archive.publish().unwrap();
     name
+}
+
+/// True if no prune has begun to delete the archive `name`.
+fn is_kept(world: &World, name: &str) -> bool {
+    let folder = world.path().join("backups");
+    folder.join(name).exists() && !folder.join(format!(".{name}.deleted")).exists()
 }
 
 #[test]
@@ -97,8 +103,7 @@ fn retention_counts_unmeasured_archives() {
     let nights = [1, 2, 3].map(|day| add_earlier_night(&world, "Article", day));
     let backup = "col backup Article --keep-last 2 --verify --resume";
     world.run(backup).exits(Exit::Incomplete);
-    let kept = world.archives("backups");
-    assert_eq!((kept.len(), &kept[0]), (2, &nights[2]));
+    assert_eq!(nights.map(|it| is_kept(&world, &it)), [false, false, true]);
 }
 
 /// An old cluster with the further collection `Note`, which has one replica.
@@ -132,7 +137,7 @@ fn retries_on_other_machines_do_not_push_out_an_earlier_night() {
             let backup = format!("col backup {selection} {flags}");
             world.run(&backup).exits(Exit::Incomplete);
         }
-        assert!(world.archives("backups").contains(&night), "{selection}");
+        assert!(is_kept(&world, &night), "{selection}");
     }
 }
 
@@ -150,8 +155,7 @@ fn an_unmeasured_backup_is_no_retry_of_one_of_another_collection() {
         let backup = format!("col backup {name} --keep-last 2 --verify --resume");
         world.run(&backup).exits(Exit::Incomplete);
     }
-    let kept = world.archives("backups");
-    assert_eq!(nights.map(|it| kept.contains(&it)), [false, true]);
+    assert_eq!(nights.map(|it| is_kept(world, &it)), [false, true]);
 }
 
 #[test]
