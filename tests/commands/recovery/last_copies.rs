@@ -135,7 +135,8 @@ fn a_collection_that_was_created_again_is_no_second_cluster() {
     for _ in 0..2 {
         assert!(!night(&world, "").stderr.contains("warning"));
     }
-    assert_eq!(kept(&world), [11]);
+    // The last archive of the earlier collection stays, without a warning.
+    assert_eq!(kept(&world), [10, 11]);
 }
 
 #[test]
