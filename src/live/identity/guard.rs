@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use tokio::sync::RwLock;
 
+use super::changed_target::Examination;
 use super::{
     IdentityDoubt, IdentityMarks, IsSameCollection, Proof, TargetTerms, Witness,
     WitnessRenewalRule, find_changed_witnesses, identify_collection_activating_tenants,
@@ -39,9 +40,9 @@ const MAX_CANDIDATES: usize = 16;
 /// Checks again and again, while a job runs, that its collection was not deleted or replaced by another of the same
 /// name. The guard also collects and saves the witnesses for those checks.
 pub(crate) struct IdentityGuard {
-    pub(super) client: Arc<Client>,
+    client: Arc<Client>,
     name: CollectionName,
-    pub(super) folder: Arc<JobFolder>,
+    folder: Arc<JobFolder>,
     known: Mutex<GuardState>,
     /// The lock that keeps an identity check from mistaking the job's own writes for those of others. Lanes share it
     /// while they write, and a thorough check holds it exclusively; see [`Recognise::writes`].
@@ -56,7 +57,7 @@ pub(crate) struct IdentityGuard {
     /// The collection, if witnesses in its inactive tenants may vouch for new ones in the active tenants.
     replaces_witnesses_in: OnceLock<CollectionHandle>,
     /// Set for the target of a restore or a copy. Any other guard stops its job at every change of a recorded schema.
-    pub(super) terms: Option<TargetTerms>,
+    terms: Option<TargetTerms>,
 }
 
 /// The part of an [`IdentityGuard`] that changes while the job runs: what identifies the collection, and when that was
@@ -315,6 +316,45 @@ impl IdentityGuard {
         .await
     }
 
+    /// True if the target has failed its identity check only for a change of its schema that the job accepts. Later
+    /// checks then pass.
+    pub async fn accepts_changed_schema(&self) -> Result<bool> {
+        let Some(terms) = &self.terms else {
+            return Ok(false);
+        };
+        let found = self.examine_and_accept_schema(terms).await?;
+        Ok(found.is_some_and(|it| it.verdict.is_proven()))
+    }
+
+    /// Continues if the target has failed its identity check, with the answer `no`, only for a change of its schema
+    /// that is within the `terms`. Otherwise returns the error that stops the job.
+    async fn accept_changed_schema_or_fail(
+        &self,
+        terms: &TargetTerms,
+        no: IsSameCollection,
+    ) -> Result<()> {
+        let Some(found) = self.examine_and_accept_schema(terms).await? else {
+            return self.accept_identity_or_fail(no);
+        };
+        let IsSameCollection::No(why) = &found.verdict else {
+            return self.accept_identity_or_fail(found.verdict);
+        };
+        let error = self.identity_lost_error(self.client.role().refused(), why);
+        Err(terms.add_hint(error, &found, self.folder.id(), self.job_created_target()?))
+    }
+
+    /// Examines the present schema of the target, and records it as accepted if the job may continue.
+    async fn examine_and_accept_schema(&self, terms: &TargetTerms) -> Result<Option<Examination>> {
+        let marks = || self.current_identity_marks();
+        let found = terms
+            .examine_target(&self.client, &self.name, marks, &self.writes)
+            .await?;
+        if let Some(accepted) = found.as_ref().filter(|it| it.verdict.is_proven()) {
+            self.update_and_save_marks(|marks| marks.accept_schema(&accepted.change))?;
+        }
+        Ok(found)
+    }
+
     /// Applies the result of an identity check to a running job. Returns the error that stops the job if the collection
     /// is a different one or no witness matches; otherwise records the check as successful.
     pub fn accept_identity_or_fail(&self, same: IsSameCollection) -> Result<()> {
@@ -356,14 +396,14 @@ impl IdentityGuard {
 
     /// True if the guarded collection is the target of a restore or a copy that does not merge, so that the job has
     /// created it. If such a collection is deleted, the server creates it again for the job's writes (auto-schema).
-    pub(super) fn job_created_target(&self) -> Result<bool> {
+    fn job_created_target(&self) -> Result<bool> {
         let job = self.folder.state()?.spec.identity;
         let writes = ExactKind::of(&job).writes_objects();
         Ok(self.client.role() == Role::Target && writes && !job.merge)
     }
 
     /// The error that stops a running job whose collection was replaced or can no longer be identified.
-    pub(super) fn identity_lost_error(&self, kind: Kind, why: &str) -> Error {
+    fn identity_lost_error(&self, kind: Kind, why: &str) -> Error {
         Error::new(kind, format!("{why} after the start of the job"))
             // The collection may no longer hold what was written, so no count is given.
             .with_kept("the job stopped when it noticed this")
