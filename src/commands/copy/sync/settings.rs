@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use crate::archive::vector_hashes::indexed_vectors;
 use crate::commands::copy::sync::time_to_live::TimeToLive;
 use crate::error::Result;
 use crate::model::{Definition, set_member};
@@ -175,6 +176,8 @@ impl SettingChanges {
         }
 
         let is_lacking = |path: &str| lacking.iter().any(|it| overlaps(&it.difference.path, path));
+        let dropped = schemas.paths_of_vectors_dropped_at_both_ends()?;
+        changed.retain(|it| !dropped.iter().any(|path| overlaps(path, &it.path)));
         Ok(SettingChanges {
             ignored: changed.into_iter().find(|it| !is_lacking(&it.path)),
             wanted: schemas.wanted.clone(),
@@ -198,6 +201,20 @@ impl SettingChanges {
 }
 
 impl Schemas<'_> {
+    /// The paths of the recorded vectors that neither the source nor the standby still indexes.
+    fn paths_of_vectors_dropped_at_both_ends(&self) -> Result<Vec<String>> {
+        let kept = [
+            indexed_vectors(self.source)?,
+            indexed_vectors(self.standby)?,
+        ]
+        .concat();
+        let recorded = self.recorded.vectors()?.named.into_iter();
+        let dropped = recorded.filter(|name| !kept.contains(name));
+        Ok(dropped
+            .map(|name| format!("/vectorConfig/{name}"))
+            .collect())
+    }
+
     /// Returns the first setting of the group that the standby should have and lacks. One that was changed only in the
     /// standby stays, unless the standby then deletes objects that the source keeps.
     fn lacking_setting_of(
