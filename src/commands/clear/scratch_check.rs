@@ -141,6 +141,8 @@ fn check_schema_recreated_exactly(
 ) -> Result<()> {
     let left_out = creatable(&kept.definition)?.left_out.into_iter();
     let mut differences = definitions_match(wanted, made)?;
+    // The server may have been upgraded since the job saved the schema.
+    differences.retain(|it| !it.is_added_tuning());
     differences.extend(client.async_replication_difference(wanted, made)?);
     let differences = differences.iter().map(ToString::to_string);
     match left_out.chain(differences).next() {

@@ -65,6 +65,12 @@ impl SettingDifference {
         self.two.is_null() && settings::only_tunes_speed(&self.path, &self.one)
     }
 
+    /// True if the first definition lacks a setting that only tunes the speed of replication or of an index. Newer servers
+    /// add such settings.
+    pub(crate) fn is_added_tuning(&self) -> bool {
+        self.one.is_null() && settings::only_tunes_speed(&self.path, &self.two)
+    }
+
     /// True if only the second definition has a named vector, or has any at all.
     pub(crate) fn adds_named_vectors(&self) -> bool {
         self.one.is_null() && self.setting_names() == ["vectorConfig"]

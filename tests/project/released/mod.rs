@@ -169,6 +169,14 @@ impl Collection {
             // The server returns this setting, but refuses it beside tenants.
             definition.as_object_mut().unwrap().remove("shardingConfig");
         }
+        let index = definition["vectorIndexType"].as_str().unwrap_or("hnsw");
+        if index == "hnsw" && definition["vectorConfig"].is_null() {
+            // The server has been upgraded since the recording, and its collections keep their earlier defaults.
+            for quantizer in ["rq", "sq"] {
+                let limit = &mut definition["vectorIndexConfig"][quantizer]["rescoreLimit"];
+                *limit = limit.as_i64().unwrap_or(20).into();
+            }
+        }
         if definition["objectTtlConfig"]["enabled"] == true {
             // The store alone does not know that this server allows a time to live.
             let reply = support::post(world.sandbox.addr(), "/v1/schema", &definition.to_string());

@@ -170,7 +170,8 @@ impl Recreation {
             self.set_wanted_tenant_states(&kept.tenants).await?;
         }
         // A server of another version may add settings to the schema.
-        let differences = definitions_match(&kept.definition, &made)?;
+        let mut differences = definitions_match(&kept.definition, &made)?;
+        differences.retain(|it| !it.is_added_tuning());
         self.drop_recreation_obligation()?;
         Ok(differences.first().map(ToString::to_string))
     }

@@ -171,13 +171,16 @@ impl Recreation {
         kept: &SavedSchema,
         found: &Definition,
     ) -> Result<SchemaMatch> {
-        if definitions_match(&kept.definition, found)?.is_empty() {
+        // The server may have been upgraded since the job saved the schema.
+        let matches = |saved: &Definition| {
+            definitions_match(saved, found).map(|all| all.iter().all(|it| it.is_added_tuning()))
+        };
+        if matches(&kept.definition)? {
             return Ok(SchemaMatch::Equal);
         }
         let creatable = requests_to_recreate_collection(&kept.definition)?;
         let half = Definition::parse(creatable.create.to_string())?;
-        let is_half =
-            creatable.then_update.is_some() && definitions_match(&half, found)?.is_empty();
+        let is_half = creatable.then_update.is_some() && matches(&half)?;
         Ok(if is_half {
             SchemaMatch::Half
         } else {
