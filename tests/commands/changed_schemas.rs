@@ -298,6 +298,22 @@ fn a_recreated_collection_is_not_filled_and_its_hint_names_the_flags_of_the_merg
 }
 
 #[test]
+fn the_first_objects_of_a_job_do_not_vouch_for_a_recreated_collection() {
+    let scene = Scene::new("acme");
+    let command = format!("{RESTORE} {SMALL_BATCHES} --resume");
+    let running = scene.world.start_held(&command, 1, WRITE);
+    support::send(scene.world.sandbox.addr(), "DELETE", "/v1/schema/Copy", "");
+    scene.create(&schema("Copy", "acme"));
+    scene.add_property_by_writing();
+    scene.world.sandbox.faults().release();
+    let refused = running.wait().exits(Exit::TargetRefused);
+    refused.assert_has_words("nothing proves that it is the same collection");
+    scene.world.run(&command).exits(Exit::Mismatch);
+    // The object of the application, and the batch that was on its way.
+    assert!(scene.world.store().count("Copy") <= 4);
+}
+
+#[test]
 #[ignore = "thorough"]
 fn an_upgrade_of_the_server_is_no_change_even_without_a_proof() {
     let scene = Scene::new("acme");

@@ -3,7 +3,7 @@
 //!
 //! Objects that the job reads or writes become witnesses only after the next successful check, because until then they
 //! may belong to another collection. If the job has no witnesses yet, the first objects that it sees become witnesses
-//! at once.
+//! at once, unless the schema of its target has changed.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, MutexGuard, OnceLock};
@@ -26,7 +26,7 @@ use crate::model::{CollectionName, Key, Tenant};
 use crate::pipe::Page;
 use crate::recorded::ExactKind;
 use crate::sync::{Mutex, erased};
-use crate::weaviate::{Client, Recognise, Role};
+use crate::weaviate::{Client, Collection, Recognise, Role};
 
 /// How long a successful check of a collection's identity is trusted. After that time, every lane checks before it goes
 /// on.
@@ -507,11 +507,26 @@ impl IdentityGuard {
         if !rewritten.is_empty() {
             self.update_and_save_marks(|marks| marks.add_witnesses(rewritten))?;
         }
-        if self.needs_more_witnesses() {
-            let ends = [keys.first(), keys.last()].into_iter().flatten();
-            self.add_candidate_witnesses(self.fetch_witnesses(ends).await?)
-        } else {
-            Ok(())
+        if !self.needs_more_witnesses() {
+            return Ok(());
+        }
+
+        let ends = [keys.first(), keys.last()].into_iter().flatten();
+        let ends = self.fetch_witnesses(ends).await?;
+        let are_first = marks.witnesses.is_empty() && !ends.is_empty();
+        // The first witnesses are valid at once. In a re-created collection, they would vouch for its other schema.
+        if are_first && self.terms.is_some() && !Box::pin(self.has_known_schema(&marks)).await? {
+            self.invalidate_last_check();
+            return Ok(());
+        }
+        self.add_candidate_witnesses(ends)
+    }
+
+    /// True if the collection exists, and has a schema that the `marks` record or accept.
+    async fn has_known_schema(&self, marks: &IdentityMarks) -> Result<bool> {
+        match self.client.collection(&self.name).await? {
+            Collection::Found(found) => Ok(marks.first_unaccepted_change(&found)?.is_none()),
+            Collection::Missing | Collection::Alias(_) => Ok(false),
         }
     }
 
