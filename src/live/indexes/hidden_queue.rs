@@ -2,7 +2,7 @@
 //!
 //! A search cannot tell a queued object from one that the index has lost. So a wait is patient only for objects that
 //! cannot be lost. For the others it lasts while searches find more of them. Their repair then queues them again, and
-//! the wait after a repair is patient.
+//! the wait after a repair is patient. No wait is endless for a few objects, because an index may refuse them.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +18,10 @@ use crate::weaviate::{Index, Reindexer, VectorIndex};
 
 /// How long searches may find no further object, before a wait for objects that may be lost or unreachable ends.
 const STANDSTILL: Duration = Duration::from_secs(10);
+/// The greatest number of missed objects of one page for which a patient wait may give up.
+const MAX_REFUSED_BY_INDEX: usize = 16;
+/// How long a patient wait lasts for so few objects if `--retry-for` sets no limit.
+const WAIT_FOR_FEW: Duration = Duration::from_mins(15);
 /// How often an object is indexed again to see whether the server queues it. On a slow connection, the queue may be
 /// faster than the search.
 const MAX_QUEUE_PROBES: usize = 3;
@@ -31,6 +35,8 @@ pub(crate) struct HiddenQueue {
     pub(super) is_hidden: AtomicBool,
     /// True once the server was seen to index objects after it had acknowledged them.
     pub(super) was_noticed: AtomicBool,
+    /// True once a patient wait has given up on a few objects. Later waits for so few are short.
+    has_given_up: AtomicBool,
     /// The last objects that were indexed again and not awaited yet, each with the job's number of retries before that.
     reindexed: Mutex<VecDeque<(Key, u64)>>,
 }
@@ -39,6 +45,11 @@ impl HiddenQueue {
     /// True if only searches can show when the queue has passed, and the job waits for that.
     pub fn needs_searches(&self) -> bool {
         !self.is_ignored && self.is_hidden.load(Ordering::Relaxed)
+    }
+
+    /// True if a wait has given up on objects that no interruption can have taken out of an index.
+    pub fn has_given_up(&self) -> bool {
+        self.has_given_up.load(Ordering::Relaxed)
     }
 
     /// Remembers objects that were indexed again, for the next wait. The job had made this many `retries` before.
@@ -207,12 +218,20 @@ impl IndexCheck<'_> {
                 };
                 let is_queued =
                     policy.progress.retries() <= retries && awaited.must_be_queued(poll, shards);
-                if !is_queued && wait.time_without_progress() >= standstill {
+                // The searches must leave the server time for its queue.
+                self.sleep_unless_stopped(began.elapsed()).await?;
+
+                let queue = &self.hidden_queue;
+                let are_few = poll.missed <= MAX_REFUSED_BY_INDEX;
+                let waited = wait.time_without_progress();
+                if (!is_queued || are_few && queue.has_given_up()) && waited >= standstill {
+                    return Ok(SearchWaitEnd::Standstill);
+                }
+                if is_queued && are_few && waited >= policy.patience.unwrap_or(WAIT_FOR_FEW) {
+                    queue.has_given_up.store(true, Ordering::Relaxed);
                     return Ok(SearchWaitEnd::Standstill);
                 }
                 end = SearchWaitEnd::FoundLater;
-                // The searches must leave the server time for its queue.
-                self.sleep_unless_stopped(began.elapsed()).await?;
                 wait.pause().await?;
             }
         }

@@ -135,6 +135,18 @@ fn lost_and_unreachable_objects_are_not_awaited_for_ever() {
 }
 
 #[test]
+#[ignore = "thorough"]
+fn a_few_objects_that_no_repair_gets_into_the_index_are_a_difference() {
+    let world = world_with(&json!({})).over_rest();
+    world.store().fill("Article", 3, 4, 1);
+    let restore = back_up(&world, "");
+    hide_queue(&world);
+    world.store().queue_vectors(0);
+    let ended = world.run(&format!("{restore} --retry-for 300ms"));
+    ended.exits(Exit::Difference);
+}
+
+#[test]
 fn a_refused_training_of_a_trained_source_is_incomplete() {
     let world = compressed_source(true);
     let restore = back_up(&world, "");

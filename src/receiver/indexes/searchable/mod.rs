@@ -399,7 +399,7 @@ impl<'a> MakeSearchableStage<'a> {
     }
 
     /// Waits until searches find the last written objects of these tenants, if the API key sees no indexing queue.
-    /// Returns true if searches still miss some that an index may have lost.
+    /// Returns true if searches still miss some that an index may have lost or refused.
     async fn await_hidden_queue(&self, tenants: &BTreeSet<Tenant>) -> Result<bool> {
         let check = &self.check;
         if !check.hidden_queue.needs_searches() {
@@ -418,7 +418,8 @@ impl<'a> MakeSearchableStage<'a> {
         if end != SearchWaitEnd::FoundAtOnce {
             check.flush_indexes(tenants).await?;
         }
-        Ok(may_have_gaps && end == SearchWaitEnd::Standstill)
+        let may_be_missing = may_have_gaps || check.hidden_queue.has_given_up();
+        Ok(may_be_missing && end == SearchWaitEnd::Standstill)
     }
 
     /// The keys that this run of the stage checks: those written since its last run, or all that the job has written.
