@@ -65,6 +65,19 @@ fn a_collection_whose_only_archive_is_gone_fails_until_it_is_retired() {
 }
 
 #[test]
+fn a_check_offers_no_exclusion_of_its_only_collection() {
+    let world = with_lost_archive("");
+    let of_both = world.run(CHECK).exits(Exit::Difference);
+    of_both.assert_says("--exclude Doc");
+
+    let of_one = world
+        .run("backups check --from out --exclude A")
+        .exits(Exit::Difference);
+    of_one.assert_says("--retire");
+    assert!(!of_one.stderr.contains("--exclude"), "{of_one:#?}");
+}
+
+#[test]
 #[ignore = "thorough"]
 fn each_command_fails_for_a_missing_collection_and_prints_what_ends_that() {
     let lost: fn() -> World = || with_lost_archive("");

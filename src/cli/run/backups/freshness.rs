@@ -109,10 +109,15 @@ pub(super) async fn check(run: &CommandContext, args: &BackupsCheckArgs) -> Resu
     if stale.len() > 1 {
         message = format!("{} collections fail the check: {message}", stale.len());
     }
-    let without = PrintedCommand::same().with([Flag::Exclude(name.clone())]);
+    // Without its only collection, the check would fail for having none.
+    let mut exclusion = String::new();
+    if found.iter().any(|it| it.collection != *name) {
+        let without = PrintedCommand::same().with([Flag::Exclude(name.clone())]);
+        exclusion = format!("run `{without}`, or ");
+    }
     let retire = inventory::retire_command(&destination(&args.scope.from)?, name, &first.cluster);
     Err(Error::new(Kind::Difference, message).with_hint(format!(
-        "look at the last backup; if `{name}` was deleted on purpose, run `{without}`, or delete its archives with `{retire}`"
+        "look at the last backup; if `{name}` was deleted on purpose, {exclusion}delete its archives with `{retire}`"
     )))
 }
 
