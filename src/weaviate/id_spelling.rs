@@ -111,6 +111,27 @@ impl Client {
         Ok(())
     }
 
+    /// True if the active `tenant` has objects, and the first ones all have the usual spelling. False if the server does
+    /// not tell; fails only during an outage.
+    pub(in crate::weaviate) async fn has_usual_ids(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+    ) -> Result<bool> {
+        let found = match self.first_keys(name, tenant, PROBED_IDS).await {
+            Ok(first) if first.is_empty() => Ok(false),
+            Ok(first) => self.finds_all(name, &first, IdSpelling::Usual).await,
+            Err(error) => Err(error),
+        };
+        match found {
+            Err(error) if error.is_transient() && !self.is_ready().await => {
+                // A new error, so that nobody blames the size or the objects of the batch.
+                Err(Error::transient(error.message().to_owned()))
+            }
+            found => Ok(found.unwrap_or(false)),
+        }
+    }
+
     /// The spelling that the first ids of `tenant` share. `page` begins with keys of that tenant.
     async fn find_id_spelling(
         &self,

@@ -146,6 +146,27 @@ fn a_restore_a_copy_and_a_sync_write_the_spelling_that_all_ids_share() {
 }
 
 #[test]
+fn a_merge_keeps_the_usual_spelling_of_its_target() {
+    for (spelling, world) in [(1, empty_docs(false)), (2, empty_docs(false).over_rest())] {
+        write_docs(&world, "", 0..OBJECTS / 2, |_| 0);
+        world.run("col copy Doc Copy").succeeds();
+        world.run("col copy Doc Restored").succeeds();
+        world.run("col clear Doc --force").succeeds();
+        write_docs(&world, "", 0..OBJECTS, |_| spelling);
+        for words in [
+            "col copy Doc Copy --merge --force --batch-size 4",
+            "col backup Doc",
+            "col restore latest --name Restored --merge --force",
+        ] {
+            world.run(words).succeeds();
+        }
+        for name in ["Copy", "Restored"] {
+            assert_eq!(found(&world, name, "", 0), OBJECTS, "{name}");
+        }
+    }
+}
+
+#[test]
 fn a_mixture_and_a_refused_probe_give_the_usual_spelling() {
     let mixed = empty_docs(false);
     write_docs(&mixed, "", 0..OBJECTS, |at| usize::from(at > 0));

@@ -23,6 +23,8 @@ pub struct Batch {
     pub(super) lane: LaneId,
     pub(super) seq: u64,
     pub(super) request: EncodedBatchRequest,
+    /// True if the request has ids in another spelling than the usual one.
+    pub(super) has_unusual_ids: bool,
     /// The pages with the objects of the request, for encoding them in the other format or with nudges.
     pub(super) pages: Vec<Arc<dyn Walk>>,
     /// The objects that gRPC refused, to be sent over REST.
@@ -63,6 +65,7 @@ impl Batch {
             lane,
             seq,
             request,
+            has_unusual_ids: false,
             pages: Vec::new(),
             second: None,
             settled: Vec::new(),

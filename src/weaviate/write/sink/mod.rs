@@ -13,6 +13,7 @@ mod flush;
 mod grpc_probe;
 mod repeat;
 mod replicas;
+mod spelling;
 mod witness;
 
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ use std::time::Instant;
 
 use crate::error::{Error, Reaction, Result};
 use crate::job::Lane;
-use crate::model::{CollectionName, Definition, Key};
+use crate::model::{CollectionName, Definition, IdSpelling, Key};
 use crate::pipe::{Appetite, Applied, Buffers, Masked, Pace, Page, Portion, Sink, Walk};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
@@ -66,6 +67,8 @@ pub struct CollectionSink {
     /// True once this sink has overwritten a witness (an object by which the job recognises the collection) in a
     /// request of its own.
     has_renewed_witness: tokio::sync::Mutex<bool>,
+    /// True if the target had only usual ids before the sink wrote any. Set only for a source with another spelling.
+    has_usual_ids: tokio::sync::OnceCell<bool>,
     buffers: Buffers,
     /// The maximum request size learned from time-outs, for all lanes.
     portion: Mutex<Portion>,
@@ -102,6 +105,7 @@ impl CollectionSink {
             accepted: AtomicU64::new(0),
             grpc_target: tokio::sync::Mutex::new(GrpcProbeResult::Unknown),
             has_renewed_witness: tokio::sync::Mutex::default(),
+            has_usual_ids: tokio::sync::OnceCell::new(),
             buffers: Buffers::default(),
             portion: Mutex::default(),
             pace: Mutex::default(),
@@ -474,12 +478,14 @@ impl CollectionSink {
         batch: &mut Batch,
         walk: impl FnOnce(&mut RequestWriter<'_>) -> Result<()>,
     ) -> Result<()> {
+        let spelling = self.id_spelling();
+        batch.has_unusual_ids |= spelling != IdSpelling::Usual;
         let mut writer = RequestWriter::new(
             &mut batch.request,
             &self.name,
             (&self.rules, &self.requirements),
         )
-        .with_id_spelling(self.client.id_spelling(&self.name));
+        .with_id_spelling(spelling);
         walk(&mut writer)?;
         let refusals = std::mem::take(&mut writer.refusals);
         let settled = refusals
@@ -600,6 +606,7 @@ impl Sink for CollectionSink {
 
     async fn apply(&self, batch: &mut Batch) -> Result<Applied> {
         let mut alone = self.first.wait().await?;
+        Box::pin(self.keep_usual_ids_of_target(batch)).await?;
         Box::pin(self.mark_for_resend_after_crash(batch)).await?;
         if self.identity.knows_any(&mut batch.request.keys()) {
             self.identity.distrust();
