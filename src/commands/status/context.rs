@@ -175,17 +175,14 @@ impl<'a> StatusContext<'a> {
         }
         let entry = self.catalog_entry_at(newest?);
         let recipients = self.overview?.stock.encryption_recipients(entry)?;
-        let mut flags = vec![Flag::Repeated(
-            "format".to_owned(),
-            entry.format.to_string(),
-        )];
-        if recipients.is_passphrase() {
-            flags.push(Flag::Open("passphrase-file", "FILE"));
+        // The user fills in the key, because whoever can write to the destination could add one to an archive.
+        let key = if recipients.is_passphrase() {
+            Flag::Open("passphrase-file", "FILE")
         } else {
-            let keys = recipients.names().iter();
-            flags.extend(keys.map(|it| Flag::Repeated("encrypt-to".to_owned(), it.clone())));
-        }
-        Some(flags)
+            Flag::Open("encrypt-to", "KEY")
+        };
+        let format = Flag::Repeated("format".to_owned(), entry.format.to_string());
+        Some(vec![format, key])
     }
 
     /// True if a counted collection has a tenant that is neither active nor inactive: one that is offloaded, or on its

@@ -367,7 +367,9 @@ fn without_a_profile_the_printed_commands_keep_the_encryption_and_the_state_dire
         recovery.contains(&format!("--state-dir {}", world.at("jobs"))),
         "{recovery}"
     );
-    world.run(&printed(&status.stdout, "col backup")).succeeds();
+    let backup = printed(&status.stdout, "col backup");
+    assert!(!status.has(key.trim()), "{backup}");
+    world.run(&backup.replace("<KEY>", key.trim())).succeeds();
     world
         .run("col restore --from n --latest Orders --name Back")
         .exits(Exit::Unauthorised);
