@@ -65,9 +65,10 @@ fn retention_checks_and_restores_follow_a_switch_and_a_return() {
     );
 
     ["Article"; 3].into_iter().for_each(night);
+    // The last archive of the alias's previous collection stays.
     assert_eq!(
-        collections(&world)[..4],
-        ["Article", "Article", "Article", "Note"]
+        collections(&world)[..5],
+        ["Another", "Article", "Article", "Article", "Note"]
     );
 }
 

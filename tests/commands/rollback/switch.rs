@@ -187,11 +187,15 @@ fn nobody_can_vouch_for_a_foreign_target_with_an_inactive_tenant() {
     let restore = switch(&world) + " --force --resume";
     world.run_killed(&restore, 1, WRITE, Moment::Before);
     world.store().fill("Back", 3, 4, 2);
-    world.store().add_tenant("Back", "z", Activity::Cold);
+    for tenant in ["a", "b", "c"] {
+        world.store().set_activity("Back", tenant, Activity::Cold);
+    }
     let foreign = world.store().dump("Back");
     let refused = world
         .run(&format!("{restore} --moved"))
         .exits(Exit::Mismatch);
-    refused.assert_has_words("has inactive tenants, which may hold objects");
+    refused.assert_has_words("holds objects that do not belong to the job");
+    let states = world.store().tenants("Back");
+    assert!(states.values().all(|it| *it == Activity::Cold));
     assert!(world.store().dump("Back") == foreign);
 }
