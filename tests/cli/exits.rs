@@ -224,8 +224,8 @@ fn signalled(signal: Signal, times: usize) -> (World, Ended) {
     let running = if times == 1 {
         world.start_held(&format!("{BACKUP} --grace 50ms"), 1, PAGES)
     } else {
-        // A stop does not wait for a page, but for the count after the data.
-        world.start_held(&format!("{BACKUP} --grace 5m"), 2, ("POST", "/v1/graphql"))
+        // A stop does not wait for a page or its probe of ids, but for the count after the data.
+        world.start_held(&format!("{BACKUP} --grace 5m"), 3, ("POST", "/v1/graphql"))
     };
     running.signal(signal);
     running.says("stopping");

@@ -109,9 +109,9 @@ fn the_second_signal_exits_at_once_and_a_resume_finishes() {
     ] {
         let world = World::with_objects(230);
         for (verb, kind, _) in verbs(&world) {
-            // A stop does not wait for a page, but for the count after the data.
+            // A stop does not wait for a page or its probe of ids, but for the count after the data.
             let (number, kind) = if kind == PAGES {
-                (2, ("POST", "/v1/graphql"))
+                (3, ("POST", "/v1/graphql"))
             } else {
                 (3, kind)
             };
@@ -256,9 +256,9 @@ fn a_signal_is_handled_before_the_job_exists() {
 #[ignore = "thorough"]
 fn a_signal_is_handled_after_the_data() {
     let world = World::with_objects(230);
-    // The count after the data; the first one belongs to the plan.
+    // The count after the data; the plan's count and the probe of ids come first.
     let words = "col backup Article -o out --grace 50ms";
-    let running = world.start_held(words, 2, ("POST", "/v1/graphql"));
+    let running = world.start_held(words, 3, ("POST", "/v1/graphql"));
     running.signal(Signal::INT);
     let ended = running.wait().exits(Exit::Interrupted);
     world.sandbox.faults().clear();

@@ -109,8 +109,8 @@ async fn an_unreachable_server_ends_as_exhausted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "thorough"]
 async fn a_key_that_is_revoked_during_a_run_stops_it_without_losing_progress() {
-    // The first page over gRPC is for the comparison with REST.
-    for (wire, numbers) in [(Wire::Rest, [3, 3]), (Wire::Grpc, [4, 3])] {
+    // The first page over gRPC is for the comparison with REST, and one search probes the ids.
+    for (wire, numbers) in [(Wire::Rest, [3, 3]), (Wire::Grpc, [5, 3])] {
         let settings = Settings {
             api_key: Some("sesame".to_owned()),
             ..Settings::default()

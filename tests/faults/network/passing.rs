@@ -115,13 +115,25 @@ async fn under_each(wire: Wire, is_backup: bool) {
                 fixture.timeout = SHORT;
             }
             if is_backup {
-                back_up_under(&mut fixture, wire, when.clone(), fault(), &what).await
+                let when = after_probe_of_ids(when, wire, workers.into());
+                back_up_under(&mut fixture, wire, when, fault(), &what).await
             } else {
                 restore_under(&mut fixture, wire, when.clone(), fault(), &what).await
             }
             assert_told(&fixture, wire, *why, &what);
             fixture.sandbox.stop().await;
         }
+    }
+}
+
+/// Moves a fault behind the probe of ids, whose repetition is not reported. Over gRPC, the probe is a search after the
+/// comparison with REST and the first page of one or more workers.
+fn after_probe_of_ids(when: &When, wire: Wire, workers: u64) -> When {
+    match when {
+        When::Nth(numbers) if wire == Wire::Grpc && *numbers.start() > 2 => {
+            When::Nth(numbers.start() + workers..=numbers.end() + workers)
+        }
+        _ => when.clone(),
     }
 }
 
