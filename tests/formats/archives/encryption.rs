@@ -257,7 +257,9 @@ fn a_mistyped_recipient_does_not_cost_the_history_and_rekey_adds_a_key() {
     assert_eq!(files(), [&tried, &last_of_a, &newest].map(|it| name_of(it)));
     let newest = night("--encrypt-to @b.pub --decrypt-with b.key").path();
     assert_eq!(files(), [name_of(&newest)]);
-    night("--format jsonl").assert_says("is not encrypted");
+    let plain = world.run("col backup Article -o b --verify --keep-last 1");
+    plain.exits(Exit::Usage).assert_says("not be encrypted");
+    assert_eq!(files(), [name_of(&newest)]);
 }
 
 #[test]
