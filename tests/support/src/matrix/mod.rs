@@ -290,18 +290,24 @@ impl Route {
             before.difference(after)?;
         }
         if !self.is_round_trip {
+            let loses_value = |it: &&serde_json::Value| {
+                let mut names = kind.ignored.iter();
+                names.any(|name| !it["properties"][name].is_null())
+            };
+            let altered = kind.objects.iter().filter(loses_value).count() as u64;
             for name in kind.names(class) {
-                self.compare(session, &name, lacks_aliases).await?;
+                self.compare(session, &name, altered, lacks_aliases).await?;
             }
         }
         Ok(())
     }
 
-    /// Compares the two live collections with the program under test.
+    /// Compares the two live collections with the program under test, which must find `altered` objects different.
     async fn compare(
         &self,
         session: &Session,
         class: &str,
+        altered: u64,
         lacks_aliases: bool,
     ) -> Result<(), String> {
         let end = |server: &Server| End::Collection {
@@ -318,7 +324,7 @@ impl Route {
             .await
             .map_err(|error| format!("diff: {error}"))?;
         let differences = found.counts.differences() - found.counts.aliases;
-        if differences == 0 && (lacks_aliases || found.counts.aliases == 0) {
+        if differences == altered && (lacks_aliases || found.counts.aliases == 0) {
             Ok(())
         } else {
             Err(format!("diff: {:?}", found.shown))
