@@ -254,7 +254,9 @@ impl History<'_> {
         // Of a night with retries, the first and the last attempt stay, and so do the newest attempts.
         let by_policy = 3 * policy.last + policy.daily + policy.weekly + 1;
         let tagged = self.backups.iter().filter(|it| it.is_tagged).count();
-        let (keys, roles, sources) = (3, 1, 3);
+        let keys = 3;
+        let roles = 1;
+        let sources = 3;
         let drops = self.contents().holdings.open_vector_drops().len();
         by_policy as usize + tagged + keys + roles + sources + 2 * drops
     }

@@ -15,7 +15,7 @@ use crate::model::CollectionName;
 use crate::printed;
 use crate::weaviate::Client;
 
-/// What a restore or a copy accepts in its target, and how the user goes on if the job must stop.
+/// What a restore or a copy accepts in its target, and how the user continues if the job must stop.
 #[derive(Clone, Debug)]
 pub(crate) struct TargetTerms {
     pub tolerance: SchemaTolerance,
