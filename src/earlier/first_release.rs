@@ -9,11 +9,16 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{Error, Kind, Result};
 use crate::job::JobKind;
-use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::journal::{JobFolder, Note, NoteName, Obligation, State};
 use crate::live::identity::{IdentityMarks, Witness};
 use crate::recorded::JobSettings;
-use crate::recorded::notes::{JOURNAL_LOST, job_start_millis};
+use crate::recorded::notes::{JOURNAL_LOST, LAST_COVERED_UPDATE, SAFETY_PATH, job_start_millis};
 use crate::weaviate::Incarnation;
+
+/// The note in which a restore of the first release kept the shard names of its collection.
+const SHARD_NAMES: Note<String> = Note::new(NoteName::INCARNATION);
+/// The note in which a backup of the first release kept its witnesses, as JSON.
+const WITNESSES: Note<String> = Note::new(NoteName::WITNESSES);
 
 /// Converts an unfinished job of elysiactl's first release to today's format, and returns the job's state. Any other
 /// job stays unchanged. Safe to repeat after a crash, because the journal is set aside last.
@@ -32,8 +37,8 @@ pub(crate) fn convert_first_release_job(folder: &JobFolder) -> Result<State> {
         state.commit_number = 0;
         JobSettings::convert_from_first_release(&mut state.spec.identity);
         // The clear began right after its archive was compared with the collection.
-        if Note::<String>::named("saved").is_in(state) {
-            Note::named("last update archived").set(state, &began);
+        if SAFETY_PATH.is_in(state) {
+            LAST_COVERED_UPDATE.set(state, &began);
         }
     })?;
     folder.set_journal_aside()?;
@@ -43,7 +48,7 @@ pub(crate) fn convert_first_release_job(folder: &JobFolder) -> Result<State> {
 /// Reads the shard names that a job of the first release has recorded for its collection. A restore kept the names in
 /// its obligations at first, and in a note of its state later.
 fn read_recorded_shard_names(folder: &JobFolder, state: &State) -> Result<Vec<String>> {
-    if let Some(noted) = Note::<String>::named("incarnation").of(state)? {
+    if let Some(noted) = SHARD_NAMES.of(state)? {
         return Ok(Incarnation::from_text(&noted).shards);
     }
     let created = folder
@@ -64,7 +69,7 @@ fn recorded_witnesses(folder: &JobFolder, state: &State) -> Result<Vec<Witness>>
         witnesses: Vec<Witness>,
     }
     match state.spec.identity.kind {
-        JobKind::Backup => parse_json_or_default(Note::named("witnesses").of(state)?),
+        JobKind::Backup => parse_json_or_default(WITNESSES.of(state)?),
         JobKind::Clear => {
             Ok(parse_json_or_default::<ClearedCollection>(folder.definition()?)?.witnesses)
         }

@@ -34,6 +34,7 @@ mod job_record;
 mod lock;
 mod merges;
 mod note;
+mod note_names;
 mod obligation;
 mod process;
 mod progress;
@@ -61,6 +62,7 @@ pub use lock::{Claim, Holder};
 pub(crate) use merges::MergeFolder;
 pub use note::{Flag, Note};
 pub(crate) use note::{LOCAL_START_TIME, RUN, VERIFY};
+pub(crate) use note_names::NoteName;
 pub use obligation::Obligation;
 pub(crate) use process::Process;
 #[cfg(test)]

@@ -7,31 +7,31 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-use super::State;
+use super::{NoteName, State};
 use crate::error::{Error, Kind, Restart, Result};
 use crate::job::Member;
 
 /// The note that holds the start of the job by the local clock, in Unix milliseconds. The job's state otherwise has
 /// that time only to the second.
-pub(crate) const LOCAL_START_TIME: Note<i64> = Note::named("own time");
+pub(crate) const LOCAL_START_TIME: Note<i64> = Note::new(NoteName::OWN_TIME);
 
 /// The flag that is set once `--verify` was passed to any attempt of the job.
-pub(crate) const VERIFY: Flag = Flag::named("verify");
+pub(crate) const VERIFY: Flag = Flag::new(NoteName::VERIFY);
 
 /// The id of the run that the job belongs to.
-pub(crate) const RUN: Note<String> = Note::named("run");
+pub(crate) const RUN: Note<String> = Note::new(NoteName::RUN);
 
 /// The declaration of a named value of type `T` in a job's `state.json`.
 #[derive(Debug)]
 pub struct Note<T> {
-    name: &'static str,
+    name: NoteName,
     member: Member,
     of: PhantomData<fn() -> T>,
 }
 
 impl<T> Note<T> {
     /// Declares the note with this name.
-    pub const fn named(name: &'static str) -> Self {
+    pub(crate) const fn new(name: NoteName) -> Self {
         Note {
             name,
             member: 0,
@@ -46,8 +46,8 @@ impl<T> Note<T> {
 
     fn storage_key(&self) -> String {
         match self.member {
-            0 => self.name.to_owned(),
-            member => format!("{} {member}", self.name),
+            0 => self.name.as_str().to_owned(),
+            member => format!("{} {member}", self.name.as_str()),
         }
     }
 
@@ -69,7 +69,8 @@ impl<T: FromStr + Display> Note<T> {
             noted.parse().map_err(|_| {
                 let what = format!(
                     "the summary of job {} cannot be read: `{}` is `{noted}`",
-                    state.job, self.name
+                    state.job,
+                    self.name.as_str()
                 );
                 Error::new(Kind::JournalDamaged, what)
                     .with_restart_hint(Restart::pass_to("start over"))
@@ -100,8 +101,8 @@ pub struct Flag(Note<String>);
 
 impl Flag {
     /// Declares the flag with this name.
-    pub const fn named(name: &'static str) -> Self {
-        Flag(Note::named(name))
+    pub(crate) const fn new(name: NoteName) -> Self {
+        Flag(Note::new(name))
     }
 
     /// True if the flag was set.
@@ -121,13 +122,13 @@ impl Flag {
 
     /// Sets the flag for one `subject`. Each subject has its own entry, so the entries of several shares add up.
     pub(crate) fn set_for(&self, state: &mut State, subject: &str) {
-        let key = format!("{} {subject}", self.0.name);
+        let key = format!("{} {subject}", self.0.name.as_str());
         state.extra.insert(key, "yes".to_owned());
     }
 
     /// True if the flag is set for this `subject` in the job's state.
     pub(crate) fn is_set_for(&self, state: &State, subject: &str) -> bool {
-        let key = format!("{} {subject}", self.0.name);
+        let key = format!("{} {subject}", self.0.name.as_str());
         state.extra.contains_key(&key)
     }
 }
@@ -141,8 +142,8 @@ mod tests {
 
     #[test]
     fn a_note_can_be_read_back_and_an_unreadable_one_is_damage() {
-        const COUNT: Note<u64> = Note::named("count");
-        const DONE: Flag = Flag::named("done");
+        const COUNT: Note<u64> = Note::new(NoteName::RESUMED);
+        const DONE: Flag = Flag::new(NoteName::JOINED);
         let mut state = State::new(JobId::random(), spec(JobKind::Backup), StoreKind::File);
         assert_eq!(COUNT.of(&state).unwrap(), None);
         assert!(!DONE.is_in(&state));
@@ -150,7 +151,7 @@ mod tests {
         DONE.set(&mut state);
         assert_eq!(COUNT.of(&state).unwrap(), Some(7));
         assert!(DONE.is_in(&state));
-        state.extra.insert("count".into(), "seven".into());
+        state.extra.insert("resumed".into(), "seven".into());
         assert_eq!(COUNT.of(&state).unwrap_err().kind(), Kind::JournalDamaged);
     }
 }

@@ -26,7 +26,7 @@ use crate::count::grouped;
 use crate::error::{Error, Kind, Result};
 use crate::event::Event;
 use crate::job::{Member, Verdict};
-use crate::journal::{JobFolder, Note, StageProgress};
+use crate::journal::{JobFolder, Note, NoteName, StageProgress};
 use crate::listing::reconcile;
 use crate::live::lookup;
 use crate::live::replica_gap::{GapMeter, Measurement};
@@ -38,7 +38,7 @@ use crate::session::Session;
 use crate::weaviate::{Client, CollectionSource, Consistency, Evidence};
 
 /// The note in a job's state that records how certain it is that the read of a replicated source saw every object.
-const ASSURANCE: Note<ReplicaReadGuarantee> = Note::named("replicas");
+const ASSURANCE: Note<ReplicaReadGuarantee> = Note::new(NoteName::REPLICAS);
 
 /// The default interval at which the server repairs its replicas in the background.
 const REPAIR_ROUND: Duration = Duration::from_secs(30);

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::job::Member;
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, NoteName};
 use crate::live::handle::CollectionHandle;
 use crate::model::IdSpelling;
 use crate::weaviate::SharedIdSpelling;
 
 /// The note for each source whose ids have an unusual spelling.
-const ID_SPELLING: Note<IdSpelling> = Note::named("spelling of ids");
+const ID_SPELLING: Note<IdSpelling> = Note::new(NoteName::SPELLING_OF_IDS);
 
 /// The spelling that the job has found in its source `member`; the usual one if it has read no object.
 pub(crate) fn recorded_id_spelling(folder: &JobFolder, member: Member) -> Result<IdSpelling> {

@@ -5,15 +5,14 @@ use std::path::{Path, PathBuf};
 use crate::archive::{Archive, Verdict};
 use crate::error::Result;
 use crate::job::{Member, TenantTally};
-use crate::journal::{Note, State};
+use crate::journal::{Note, NoteName, State};
 use crate::live::lookup::absolute_path;
 use crate::recorded::RecordedJob;
+use crate::recorded::notes::SAFETY_PATH;
 use crate::session::Session;
 
-/// The note with the path of a collection's safety archive. It is empty if the collection had nothing to save.
-const SAFETY_PATH: Note<String> = Note::named("saved");
 /// The note with the seal of that archive. Jobs of release 0.1.6 and earlier lack it.
-const SAFETY_SEAL: Note<String> = Note::named("saved seal");
+const SAFETY_SEAL: Note<String> = Note::new(NoteName::SAVED_SEAL);
 
 /// The proof that this process has read every stored byte of an archive, and of its base as far as the archive needs
 /// that, and has found no damage.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::earlier::Earlier;
 use crate::error::Result;
 use crate::job::Member;
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, NoteName};
 use crate::live::tenants::undo::find_tenants_left_active;
 use crate::model::{CollectionName, Tenant};
 use crate::receiver::Target;
@@ -17,7 +17,7 @@ use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The note with the names of one target's tenants, separated by spaces.
-const FOUND_ACTIVE: Note<String> = Note::named("found active");
+const FOUND_ACTIVE: Note<String> = Note::new(NoteName::FOUND_ACTIVE);
 
 /// Records the tenants in the targets of the `earlier` job that should be inactive and are not. Call this before any of
 /// them is deactivated.

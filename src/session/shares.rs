@@ -8,19 +8,19 @@
 
 use crate::error::Result;
 use crate::job::{LaneId, Tuning};
-use crate::journal::{Flag, Note, State};
+use crate::journal::{Flag, Note, NoteName, State};
 
 /// The note in a partitioned job's state that holds the number of shares into which the job is divided.
-pub(crate) const SHARES: Note<u32> = Note::named("shares");
+pub(crate) const SHARES: Note<u32> = Note::new(NoteName::SHARES);
 /// Set in a partitioned job's state once the lanes of all shares are open. Shares may have begun since then, so the job
 /// can never start over.
-pub(crate) const PLANNED: Flag = Flag::named("planned");
+pub(crate) const PLANNED: Flag = Flag::new(NoteName::PLANNED);
 /// The note that marks a copy of a partitioned job as one share, and holds the number of that share.
-pub(crate) const SHARE: Note<u32> = Note::named("share");
+pub(crate) const SHARE: Note<u32> = Note::new(NoteName::SHARE);
 /// Set in the state of one share of a partitioned job once all lanes of that share are finished.
-pub(crate) const SHARE_DONE: Flag = Flag::named("share done");
+pub(crate) const SHARE_DONE: Flag = Flag::new(NoteName::SHARE_DONE);
 /// Set in a partitioned job's state once the batches of all its shares were added to the whole job.
-pub(crate) const JOINED: Flag = Flag::named("joined");
+pub(crate) const JOINED: Flag = Flag::new(NoteName::JOINED);
 
 /// The smallest number of objects for which a share of a partitioned job gets a further lane. A lane with fewer objects
 /// costs more requests than it saves time.

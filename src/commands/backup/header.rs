@@ -21,7 +21,7 @@ use crate::error::{Error, IoContext as _, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::inventory::encode_omitted_tenants_note;
 use crate::job::{Job, Verdict};
-use crate::journal::{Flag, JobFolder};
+use crate::journal::{Flag, JobFolder, NoteName};
 use crate::live::id_spelling::recorded_id_spelling;
 use crate::live::quantizers;
 use crate::model::{CollectionName, Definition, HiddenObjects};
@@ -30,7 +30,7 @@ use crate::storage::{Local, Storage as _};
 use crate::{disk, engine};
 
 /// The flag of a backup whose collection hides expired objects, and is the target of a reference property.
-pub(super) const IS_REFERRED_TO: Flag = Flag::named("referred to");
+pub(super) const IS_REFERRED_TO: Flag = Flag::new(NoteName::REFERRED_TO);
 
 /// The highest sequence number in the names of archives that start in the same second. No collection can get so many
 /// archives within a second.

@@ -52,7 +52,7 @@ use super::request::{BackupOptions, BlockedUntil, Request};
 use crate::error::{Error, Kind, Result};
 use crate::inventory::new_archives::NewArchives;
 use crate::job::{Bounds, Identity, JobId};
-use crate::journal::{Flag, JobFolder, Note, State};
+use crate::journal::{Flag, JobFolder, Note, NoteName, State};
 use crate::live::lookup::LiveCollection;
 use crate::live::source::{InspectedSource, ReadScope};
 use crate::pipe::Selection;
@@ -76,21 +76,21 @@ use point_start::PointStart;
 pub(super) use unmeasured::{counts_as_complete_backup, is_only_unmeasured};
 
 /// A note with the address that the server had at the start of the job. The server may have moved since then.
-const CLUSTER: Note<String> = Note::named("cluster");
+const CLUSTER: Note<String> = Note::new(NoteName::CLUSTER);
 /// The id of the restore or copy that was still writing to the collection when the backup started.
-const FILLER: Note<String> = Note::named("filler");
+const FILLER: Note<String> = Note::new(NoteName::FILLER);
 /// The version of the server at the start of the job.
-const SERVER_VERSION: Note<String> = Note::named("version");
+const SERVER_VERSION: Note<String> = Note::new(NoteName::VERSION);
 
 /// The public key of an encrypted archive.
-const ARCHIVE_KEY: Note<String> = Note::named("archive key");
+const ARCHIVE_KEY: Note<String> = Note::new(NoteName::ARCHIVE_KEY);
 /// Set if the verification has decrypted the archive.
-const DECRYPTED: Flag = Flag::named("decrypted");
+const DECRYPTED: Flag = Flag::new(NoteName::DECRYPTED);
 /// The name of the base of a differential. A prune keeps every archive that an unfinished job names.
-const BASE: Note<String> = Note::named("base");
+const BASE: Note<String> = Note::new(NoteName::BASE);
 
 /// The value of `--keep-last`.
-const KEEP_LAST: Note<NonZeroU32> = Note::named("keep last");
+const KEEP_LAST: Note<NonZeroU32> = Note::new(NoteName::KEEP_LAST);
 
 /// The value of `--keep-last` that a backup job has recorded: how many archives are kept after the backup. `None` if
 /// the job has recorded no such value.

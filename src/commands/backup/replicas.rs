@@ -3,19 +3,19 @@
 
 use crate::archive::ReplicaReadGuarantee;
 use crate::commands::backup::job::Backup;
-use crate::commands::backup::unmeasured::ONLY_UNMEASURED;
 use crate::error::Result;
 use crate::job::Verdict;
-use crate::journal::Note;
+use crate::journal::{Note, NoteName};
 use crate::listing::reconcile;
 use crate::live::assurance::{AssuranceRecord, list_until_replicas_agree};
 use crate::live::handle::Fields;
 use crate::live::obligations::blocked_writes::is_write_block;
+use crate::recorded::notes::ONLY_UNMEASURED;
 use crate::weaviate::CollectionSource;
 
 /// A note in the job's state that is true if every attempt so far has compared the pages that it read with other
 /// replicas.
-const CHECKED: Note<bool> = Note::named("pages checked");
+const CHECKED: Note<bool> = Note::new(NoteName::PAGES_CHECKED);
 
 impl Backup<'_> {
     /// The handle to the job's record of how certain it is that the read saw the objects of all replicas.

@@ -9,18 +9,18 @@ use crate::commands::backup::job::Backup;
 use crate::commands::request::BackupOptions;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::journal::{Flag, Note, State};
+use crate::journal::{Flag, Note, NoteName, State};
 use crate::live::identity::WitnessRenewalRule;
 use crate::session::shares::SHARES;
 use crate::session::{Session, has_published_archive};
 use crate::storage::Storage;
 
 /// A note with the reason why another job must read all objects again.
-const REASON: Note<String> = Note::named("repeat because");
+const REASON: Note<String> = Note::new(NoteName::REPEAT_BECAUSE);
 /// A note with the number of missed objects, which earlier releases have recorded in the place of [`REASON`].
-const LACKING: Note<u64> = Note::named("lacking");
+const LACKING: Note<u64> = Note::new(NoteName::LACKING);
 /// Set in the job that repeats a backup, so that it is not repeated again.
-pub(super) const READ_AGAIN: Flag = Flag::named("read again");
+pub(super) const READ_AGAIN: Flag = Flag::new(NoteName::READ_AGAIN);
 
 /// The recorded reason why the backup job must be replaced by one that reads all objects again; `None` if it need not
 /// be.

@@ -9,13 +9,13 @@
 use std::collections::BTreeSet;
 
 use crate::archive::{Options, tenants_hash};
-use crate::journal::{Holder, Note, State};
+use crate::journal::{Holder, Note, NoteName, State};
 use crate::live::identity::IdentityMarks;
 use crate::live::source::InspectedSource;
 use crate::session::Session;
 
 /// A note with the short hashes of objects and tenant names that identify the collection, separated by spaces.
-pub(super) const TRAITS: Note<String> = Note::named("traits");
+pub(super) const TRAITS: Note<String> = Note::new(NoteName::TRAITS);
 
 /// How many hashes of objects, and how many hashes of tenant names, are kept to identify a collection. The lowest
 /// hashes are kept, so the set changes only if one of those objects or tenants comes or goes.

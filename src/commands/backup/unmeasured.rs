@@ -1,10 +1,8 @@
 //! Says whether a finished backup counts as complete, although it could not measure its replicas.
 
 use crate::job::Verdict;
-use crate::journal::{Flag, State};
-
-/// Set in a backup whose only fault is that its read was unmeasured.
-pub(super) const ONLY_UNMEASURED: Flag = Flag::named("only unmeasured");
+use crate::journal::State;
+use crate::recorded::notes::ONLY_UNMEASURED;
 
 /// True if the archive of this finished backup counts as complete. So does one that is only unmeasured, although its job
 /// exits 3: on such a server, no archive would ever be pruned otherwise.

@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::event::{Event, Reporter};
 use crate::format::{DeclaredPropertiesAndVectors, Tallies, undeclared_member_paths};
 use crate::job::Job;
-use crate::journal::{JobFolder, Note, State};
+use crate::journal::{JobFolder, Note, NoteName, State};
 use crate::model::{Definition, Key, Times};
 use crate::pipe::{Convert, Page, Vector, Visit, Walk};
 use crate::session::shares::{SHARE, SHARES};
@@ -22,7 +22,7 @@ use crate::weaviate::unindexed_vectors;
 
 /// A note that lists the properties and vectors which the job has found in objects although the schema does not declare
 /// them, one on each line. Jobs of earlier releases lack this note.
-const UNDECLARED: Note<String> = Note::named("undeclared members");
+const UNDECLARED: Note<String> = Note::new(NoteName::UNDECLARED_MEMBERS);
 
 /// The prefix of a line in [`UNDECLARED`] that names a vector and not a property.
 const VECTOR: &str = "vector ";

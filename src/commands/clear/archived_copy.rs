@@ -8,7 +8,7 @@ use crate::archive::Archive;
 use crate::commands::backup::safety_archive::{SafetyArchive, SafetyCheck};
 use crate::count::counted;
 use crate::error::{Error, Kind, Restart, Result};
-use crate::journal::{JobFolder, Note, State};
+use crate::journal::{JobFolder, State};
 use crate::listing::reconcile;
 use crate::live::assurance::ReadCompletenessCheck;
 use crate::live::handle::{CollectionHandle, Fields};
@@ -17,10 +17,8 @@ use crate::live::obligations::definition;
 use crate::live::tenants::activation::ActivatingSource;
 use crate::model::{Definition, Tenant};
 use crate::proof::SafetyPromise;
+use crate::recorded::notes::LAST_COVERED_UPDATE;
 use crate::weaviate::{TenantState, TenantStatus};
-
-/// The note with the latest update time that the archive of `--backup-to` covers, in Unix milliseconds.
-const LAST_UPDATE: Note<i64> = Note::named("last update archived");
 
 /// The archive of `--backup-to`, which must hold every object that the clear deletes.
 #[derive(Clone)]
@@ -48,7 +46,7 @@ impl ArchivedCopy {
         let Some(path) = promise.path() else {
             return Ok(None);
         };
-        let last_update = LAST_UPDATE.of(state)?.ok_or_else(|| {
+        let last_update = LAST_COVERED_UPDATE.of(state)?.ok_or_else(|| {
             Error::new(
                 Kind::JournalDamaged,
                 format!("job {} has no record of its archive", state.job),
@@ -133,7 +131,7 @@ impl ArchivedCopy {
         if let Some(made) = &self.made {
             made.record_in_state(state, 0);
         }
-        LAST_UPDATE.set(state, &self.last_update);
+        LAST_COVERED_UPDATE.set(state, &self.last_update);
     }
 }
 

@@ -31,7 +31,7 @@ use super::request::{ClearInactive, ClearMethod, ClearOptions, Work};
 use crate::earlier::{Earlier, Fate};
 use crate::error::{Error, Kind, Remedy, Result};
 use crate::job::{Identity, JobKind};
-use crate::journal::{JobFolder, Note, Obligation, State};
+use crate::journal::{JobFolder, Obligation, State};
 use crate::live::identity::{IdentityGuard, check_server_address_unchanged};
 use crate::live::indexes::undo_nudges;
 use crate::live::obligations::blocked_writes::{self, open_still_blocking_backups};
@@ -39,7 +39,7 @@ use crate::live::obligations::definition::SavedSchema;
 use crate::model::CollectionName;
 use crate::printed;
 use crate::recorded::RecordedJob;
-use crate::recorded::notes::SERVER_START_TIME;
+use crate::recorded::notes::{DELETE_UNTIL, SERVER_START_TIME};
 use crate::recorded::setting_names::{INACTIVE_TENANTS, METHOD, NEW_OBJECTS, SCHEMA, WRITES};
 use crate::session::cancel::delete_job_and_notify;
 use crate::session::question::{Question, Risk};
@@ -52,10 +52,6 @@ pub use plan::ClearPlan;
 pub(super) use plan::plan_clear;
 use recreate::{ConfirmedDeletion, Recreation};
 use verb::Clear;
-
-/// The note with the latest update time of the objects that a clear by id may delete, in Unix milliseconds by the
-/// server's clock. So objects that were written after the plan are kept.
-const LAST_UPDATE: Note<i64> = Note::named("last update to delete");
 
 /// Builds the error for a collection that has changed since the user confirmed its plan.
 fn changed_since_plan_error(name: &CollectionName, what: &str, delete_schema: bool) -> Error {
@@ -424,7 +420,7 @@ impl ClearOperation<'_> {
             if let Some(time) = plan.server_time {
                 SERVER_START_TIME.set(state, &time);
                 // The server tells its time in whole seconds, rounded down.
-                LAST_UPDATE.set(state, &(time + 999));
+                DELETE_UNTIL.set(state, &(time + 999));
             }
         })
     }
@@ -526,7 +522,7 @@ fn build_clear_verb<'a>(
         counts: plan.counts,
         updated_until: match &plan.archived {
             Some(copy) => Some(copy.last_update),
-            None => LAST_UPDATE.of(&claimed.state)?,
+            None => DELETE_UNTIL.of(&claimed.state)?,
         },
         guard: Arc::new(guard),
         is_unloaded: false,

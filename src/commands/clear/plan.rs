@@ -8,7 +8,7 @@ use crate::commands::clear::collection_identity::identify_cleared_collection;
 use crate::commands::clear::method::{choose_method, usage_error};
 use crate::commands::clear::recreate::{self, UndoOutcome};
 use crate::commands::clear::selected_count::{CountedSelection, sum_object_counts};
-use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions, LAST_UPDATE};
+use crate::commands::clear::{ClearInactive, ClearMethod, ClearOptions};
 use crate::count::{counted, grouped};
 use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
@@ -24,6 +24,7 @@ use crate::live::source;
 use crate::live::tenants::TENANTS_PER_WINDOW;
 use crate::model::{Filter, Tenant};
 use crate::pipe::Sink;
+use crate::recorded::notes::DELETE_UNTIL;
 use crate::session::estimate::{self, RequestCost};
 use crate::session::{Session, advise_cancelling_first};
 use crate::weaviate::{
@@ -661,7 +662,7 @@ async fn is_already_confirmed(
     // The user confirmed fewer objects than there are now. A deletion by id keeps the new ones.
     let is_by_id = *method == ClearMethod::ById && !request.delete_schema;
     let allows_new =
-        request.with_new || request.block_writes || is_by_id && LAST_UPDATE.is_in(state);
+        request.with_new || request.block_writes || is_by_id && DELETE_UNTIL.is_in(state);
     if !allows_new
         && state
             .total

@@ -16,7 +16,7 @@ use crate::error::{Error, Kind, Reaction, Result};
 use crate::event::{Event, Notice};
 use crate::job::{Job, Pass, Summary, Verdict};
 use crate::journal::Obligation;
-use crate::journal::{JobFolder, Note, StageProgress, State};
+use crate::journal::{JobFolder, StageProgress, State};
 use crate::listing::reconcile;
 use crate::live::assurance;
 use crate::live::handle::{CollectionHandle, Fields};
@@ -29,15 +29,12 @@ use crate::model::{Key, Tenant};
 use crate::pipe::Selection;
 use crate::printed::{self, Flag, PrintedCommand};
 use crate::proof::SafetyProof;
-use crate::recorded::notes::{RESUME_COUNT, job_start_millis};
+use crate::recorded::notes::{RESUME_COUNT, UNCOUNTED_TENANTS, job_start_millis};
 use crate::session::Session;
 use crate::weaviate::{
     Client, Collection, CollectionEraser, CollectionIndexSettings, CollectionSource, IdSource,
     TenantStatus,
 };
-
-/// The number of inactive tenants whose objects go with the collection, and are missing from the job's count.
-const UNCOUNTED_TENANTS: Note<u64> = Note::named("uncounted tenants");
 
 pub(super) struct Clear<'a> {
     pub(super) session: &'a Session,

@@ -10,7 +10,7 @@ use crate::archive::ReplicaReadGuarantee;
 use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_plan::CollectionPlan;
 use crate::commands::copy::job_settings::recorded_skipped_vectors;
-use crate::commands::copy::report::{KEPT_FOREIGN_OBJECTS, ONLY_UNMEASURED};
+use crate::commands::copy::report::KEPT_FOREIGN_OBJECTS;
 use crate::commands::request::CopyOptions;
 use crate::compare::verify::stage;
 use crate::count::counted;
@@ -24,7 +24,7 @@ use crate::receiver::{
     TimeToLiveRule, are_finished_targets_unchanged, note_uncompared_tenants,
     report_job_already_done,
 };
-use crate::recorded::notes::job_start_millis;
+use crate::recorded::notes::{ONLY_UNMEASURED, job_start_millis};
 use crate::session::{Outcome, Session, outcome_of_finished_job};
 use crate::weaviate::Collection;
 

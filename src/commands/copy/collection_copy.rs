@@ -22,9 +22,7 @@ use crate::listing::versions::Versions;
 use crate::live::handle::Fields;
 use crate::live::identity::{IdentityGuard, replicas};
 use crate::live::source::{Inactive, InspectedSource};
-use crate::live::tenants::activation::{
-    ActivatingSource, IfUnreadable, TENANTS_WITH_COUNT_MISMATCH,
-};
+use crate::live::tenants::activation::{ActivatingSource, IfUnreadable};
 use crate::live::{lookup, obligations};
 use crate::model::{Definition, Key, Renames, Tenant};
 use crate::pipe::Selection;
@@ -33,7 +31,7 @@ use crate::receiver::{
     SinkFactory, Target, TargetFacts, TimeToLiveRule, empty_blob_hashes_warning,
     inherit_vectorizer_settings,
 };
-use crate::recorded::notes::CATCH_UP;
+use crate::recorded::notes::{CATCH_UP, UNCOUNTED_TENANTS};
 use crate::session::Session;
 use crate::sync::Mutex;
 use crate::weaviate::{
@@ -238,7 +236,7 @@ impl CollectionCopy<'_> {
 
     /// Returns the recorded number of activated source tenants whose objects changed while the copy read them.
     pub fn count_tenants_changed_while_read(&self) -> Result<u64> {
-        let noted = TENANTS_WITH_COUNT_MISMATCH
+        let noted = UNCOUNTED_TENANTS
             .of_member(self.number)
             .of(&self.target.folder.state()?)?;
         Ok(noted.unwrap_or(0))

@@ -4,14 +4,14 @@
 use crate::commands::copy::changes::{Comparison, End};
 use crate::error::Result;
 use crate::job::{Bounds, Member};
-use crate::journal::{Flag, JobFolder};
+use crate::journal::{Flag, JobFolder, NoteName};
 use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
 use crate::pipe::{Budget, Page};
 use crate::receiver::ContentHasher;
 
 /// The flag of a sync that has recorded from its start which objects it sends.
-pub(super) const RECORDS_SENT: Flag = Flag::named("records what it sends");
+pub(super) const RECORDS_SENT: Flag = Flag::new(NoteName::RECORDS_WHAT_IT_SENDS);
 
 const PAGE: Budget = Budget::of(1_000, 4 << 20);
 

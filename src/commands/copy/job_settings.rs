@@ -10,31 +10,29 @@ use crate::commands::copy::{BlockWrites, CopyOptions};
 use crate::compare::verify::stage;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
-use crate::journal::{Flag, Note, State};
+use crate::journal::{Flag, Note, NoteName, State};
 use crate::model::Definition;
 use crate::receiver::{COPY_SWITCH_ALIAS, Reshape};
 use crate::recorded::RecordedJob;
-use crate::recorded::notes::CATCH_UP;
+use crate::recorded::notes::{CATCH_UP, FORCE_SCHEMA};
 use crate::recorded::setting_names::{REFERENCES, SCHEMA, SYNC};
 
 /// The name of the identity's setting that holds the value of `--tenant-for-all`.
 const TENANT_FOR_ALL: &str = "tenant for all";
 
-/// The flag in the job's state that is set if any attempt was given `--force-schema`.
-const FORCE_SCHEMA: Flag = Flag::named("force schema");
 /// The flag that is set once a sync has passed its checks and begins to write to its standbys.
-pub(super) const CHANGES_STANDBYS: Flag = Flag::named("changes standbys");
+pub(super) const CHANGES_STANDBYS: Flag = Flag::new(NoteName::CHANGES_STANDBYS);
 /// The note with the longest time for which `--block-writes` may block writes, in milliseconds.
-const BLOCK_WRITES: Note<u64> = Note::named("block writes");
+const BLOCK_WRITES: Note<u64> = Note::new(NoteName::BLOCK_WRITES);
 /// The note with the value of `--drain`: how long the source stays blocked after an alias is switched, in milliseconds.
-const DRAIN: Note<u64> = Note::named("drain");
+const DRAIN: Note<u64> = Note::new(NoteName::DRAIN);
 /// The flag in the job's state that is set if any attempt was given `--leave-blocked`.
-const LEAVE_BLOCKED: Flag = Flag::named("leave blocked");
+const LEAVE_BLOCKED: Flag = Flag::new(NoteName::LEAVE_BLOCKED);
 /// The flag in the job's state that is set if `--revectorize` was given, or the user has confirmed its cost.
-const REVECTORIZE: Flag = Flag::named("revectorize");
+const REVECTORIZE: Flag = Flag::new(NoteName::REVECTORIZE);
 /// The names of the vectors that the job does not copy, because the target computes or keeps its own. They are
 /// separated by commas.
-const VECTORS_LEFT_OUT: Note<String> = Note::named("vectors left out");
+const VECTORS_LEFT_OUT: Note<String> = Note::new(NoteName::VECTORS_LEFT_OUT);
 
 /// Builds the identity of a copy: the options that a later attempt must match to resume the job.
 pub(super) fn job_identity_of_copy(requests: &[CopyOptions]) -> Result<Identity> {

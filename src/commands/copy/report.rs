@@ -14,22 +14,19 @@ use crate::commands::copy::tenants::UNCOMPARED;
 use crate::count::{counted, grouped, some_of};
 use crate::error::Result;
 use crate::job::{Job, Summary, Tally, Verdict};
-use crate::journal::{Flag, JobFolder, Note, Obligation};
+use crate::journal::{JobFolder, Note, NoteName, Obligation};
 use crate::live::identity::replicas;
 use crate::live::obligations::drain;
 use crate::model::Tenant;
 use crate::pipe::Reject;
 use crate::printed;
 use crate::receiver::{MergeOutcomeCounts, REWRITE_BY_IDS, TargetFacts, dangling_references_note};
-use crate::recorded::notes::CATCH_UP;
+use crate::recorded::notes::{CATCH_UP, ONLY_UNMEASURED};
 use crate::session::rejects::{self, RejectGroup};
 
 /// The note for each new collection with the number of objects that differ from the source because the copy has kept
 /// what applications had written.
-pub(super) const KEPT_FOREIGN_OBJECTS: Note<u64> = Note::named("kept foreign objects");
-
-/// Set in a copy whose only fault is that its read of a source was unmeasured.
-pub(super) const ONLY_UNMEASURED: Flag = Flag::named("only unmeasured");
+pub(super) const KEPT_FOREIGN_OBJECTS: Note<u64> = Note::new(NoteName::KEPT_FOREIGN_OBJECTS);
 
 /// The outcome of a finished copy for one collection.
 pub(super) struct CollectionOutcome {

@@ -7,7 +7,7 @@ use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{FollowedTenants, MemberFacts};
 use crate::count::some_of;
 use crate::error::{Error, Kind, Result};
-use crate::journal::Note;
+use crate::journal::{Note, NoteName};
 use crate::live::obligations::definition::active_tenants_among;
 use crate::live::source::Inactive;
 use crate::live::tenants::presence;
@@ -15,7 +15,7 @@ use crate::model::Tenant;
 use crate::weaviate::{TenantState, TenantStatus};
 
 /// The note that names some tenants of the source which the last comparison of a live migration has not covered.
-pub(super) const UNCOMPARED: Note<String> = Note::named("uncompared tenants");
+pub(super) const UNCOMPARED: Note<String> = Note::new(NoteName::UNCOMPARED_TENANTS);
 
 /// How often a refused read is repeated although all its tenants are active, because one may have slept for a moment.
 const MAX_UNEXPLAINED_REPEATS: u64 = 2;

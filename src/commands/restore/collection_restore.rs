@@ -11,7 +11,7 @@ use crate::commands::restore::RestoreOptions;
 use crate::commands::restore::facts::MemberFacts;
 use crate::commands::restore::precheck::selection::selected_backed_up_tenants;
 use crate::commands::restore::precheck::{Precheck, SelectedPart, contents};
-use crate::commands::restore::replace::{OVERWRITE_UNTIL, equal_objects_list_path};
+use crate::commands::restore::replace::equal_objects_list_path;
 use crate::compare::diff::{self, Change, Comparison, Difference, RestoredPart, UndoneWrites};
 use crate::compare::verify::stage::{self, Verification};
 use crate::error::Result;
@@ -29,6 +29,7 @@ use crate::proof::SafetyProof;
 use crate::receiver::{
     ContentHasher, RestoreOrCopyWording, SinkFactory, Supplier, Target, TargetFacts, conflict_error,
 };
+use crate::recorded::notes::LAST_COVERED_UPDATE;
 use crate::session::Session;
 use crate::sync::erased;
 use crate::weaviate::{Requirements, with_names};
@@ -193,7 +194,7 @@ impl CollectionRestore<'_> {
             is_stored_as_read: self.archive.is_ours() && self.request.reshape.is_empty(),
             has_repeated_ids: taken.repeated > 0,
             is_edited: self.archive.trailer().is_some_and(Trailer::is_edited),
-            updated_until: OVERWRITE_UNTIL
+            updated_until: LAST_COVERED_UPDATE
                 .of_member(self.number)
                 .of(&*target.folder.cached_state()?)?,
         })
@@ -322,7 +323,7 @@ impl CollectionRestore<'_> {
     /// Looks whether the server has restarted, and records what that has done to the restored objects.
     pub async fn check_for_restart(&self, job: &job::Job, facts: &MemberFacts) -> Result<()> {
         let target = &self.target;
-        let until = OVERWRITE_UNTIL
+        let until = LAST_COVERED_UPDATE
             .of_member(self.number)
             .of(&*target.folder.cached_state()?)?;
         let Some(search) = target.check_for_restart(job, until).await? else {

@@ -13,12 +13,12 @@ use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::precheck::selection::build_archive_selection;
 use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
-use crate::journal::{Note, State};
+use crate::journal::{Note, NoteName, State};
 use crate::model::{CollectionName, ExpirySettings, Filter};
 use crate::session::Session;
 
 /// The note with the target's [`ExpirySettings`] as JSON, if the job leaves expired objects out.
-const TARGET_EXPIRY: Note<String> = Note::named("target expiry");
+const TARGET_EXPIRY: Note<String> = Note::new(NoteName::TARGET_EXPIRY);
 
 /// Narrows the selection of each plan to the objects that had not expired: as the `earlier` job does if it is resumed,
 /// and otherwise as the archive and the server allow.

@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use crate::earlier::{Earlier, Fate};
 use crate::error::Result;
-use crate::journal::Flag;
+use crate::journal::{Flag, NoteName};
 use crate::live::identity::IdentityGuard;
 use crate::live::obligations;
 use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The flag in the state of a provisional job.
-pub(super) const PROVISIONAL: Flag = Flag::named("provisional");
+pub(super) const PROVISIONAL: Flag = Flag::new(NoteName::PROVISIONAL);
 
 /// If the `earlier` job is a provisional one, deactivates the tenants that it has activated, and marks it to be
 /// replaced.

@@ -15,10 +15,11 @@ use crate::commands::request::{
 use crate::error::{Error, Kind, Restart, Result};
 use crate::format::Codec;
 use crate::job::{Identity, JobKind};
-use crate::journal::{Flag, Note, State, StateDir};
+use crate::journal::{Note, NoteName, State, StateDir};
 use crate::live::source::Inactive;
 use crate::model::{CollectionName, Definition, IdSet};
 use crate::receiver::Reshape;
+use crate::recorded::notes::FORCE_SCHEMA;
 use crate::recorded::{ExactKind, InactiveTenants, JobSettings};
 use crate::session::subset::Subset;
 
@@ -86,6 +87,9 @@ fn rebuild_backup_options(identity: &Identity, subset: Subset) -> Result<BackupO
     })
 }
 
+/// The note in which earlier releases listed each [`NamedArchive`] of a restore, as JSON.
+const ARCHIVES: Note<String> = Note::new(NoteName::ARCHIVES);
+
 /// One archive of a restore, as earlier releases recorded it, with the new name of its collection.
 #[derive(Deserialize)]
 struct NamedArchive {
@@ -99,7 +103,7 @@ fn rebuild_restore_options(
     subset: &Subset,
 ) -> Result<Vec<RestoreOptions>> {
     let identity = &job.spec.identity;
-    let archives = match Note::<String>::named("archives").of(job)? {
+    let archives = match ARCHIVES.of(job)? {
         Some(archives) => parse_recorded_json(&archives)?,
         None => vec![NamedArchive {
             archive: PathBuf::from(&identity.source),
@@ -138,7 +142,7 @@ fn rebuild_restore_options(
             subset: subset.clone(),
             merge: identity.merge,
             on_conflict: identity.conflict,
-            force_schema: Flag::named("force schema").is_in(job),
+            force_schema: FORCE_SCHEMA.is_in(job),
             reading: Reading {
                 definitions: Vec::from_iter(schema.clone()),
                 collections: Vec::from_iter(archived.next().transpose()?),

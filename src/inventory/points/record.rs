@@ -12,12 +12,13 @@ use crate::error::Result;
 use crate::inventory::format_to_minute;
 use crate::job::JobId;
 use crate::journal::{
-    Encoding, FilePerCollection, JobFolder, JobRecord, Note, OnDamage, OnRestart, StateDir,
+    Encoding, FilePerCollection, JobFolder, JobRecord, Note, NoteName, OnDamage, OnRestart,
+    StateDir,
 };
 
 /// A note with the paths of the holders of one collection of a job, one in each line. A prune keeps what an unfinished
 /// job names.
-pub(crate) const HOLDERS: Note<String> = Note::named("older archives");
+pub(crate) const HOLDERS: Note<String> = Note::new(NoteName::OLDER_ARCHIVES);
 
 /// The record of the older archives from which a restore takes the tenants of one target collection.
 const TENANT_SOURCES: JobRecord<FilePerCollection, TenantSources> = JobRecord {

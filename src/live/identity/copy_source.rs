@@ -5,13 +5,13 @@
 
 use super::{IdentityMarks, IsSameCollection, save_current_collection_marks};
 use crate::error::Result;
-use crate::journal::{JobFolder, Note, Reached, State};
+use crate::journal::{JobFolder, Note, NoteName, Reached, State};
 use crate::model::CollectionName;
 use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The note in the state of a copy that holds the address of the source server.
-const SOURCE_ADDRESS: Note<String> = Note::named("source address");
+const SOURCE_ADDRESS: Note<String> = Note::new(NoteName::SOURCE_ADDRESS);
 
 /// Records in the state of a copy the address of the source server, and how the command has reached that server.
 pub(crate) fn record_source_address(state: &mut State, client: &Client, reached: Option<&Reached>) {

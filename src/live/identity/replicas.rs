@@ -6,12 +6,12 @@
 
 use crate::error::Result;
 use crate::job::Verdict;
-use crate::journal::{JobFolder, Note, State};
+use crate::journal::{JobFolder, Note, NoteName, State};
 use crate::session::Session;
 use crate::weaviate::Client;
 
 /// The note in a job's state that says why some replicas were missing while the job ran.
-const DEGRADED: Note<String> = Note::named("degraded");
+const DEGRADED: Note<String> = Note::new(NoteName::DEGRADED);
 
 /// Warns about the missing replicas that the client has noticed, and about collections whose replicas are slow to
 /// compare. Each warning is given only once.

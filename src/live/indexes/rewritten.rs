@@ -8,12 +8,12 @@ use std::sync::Arc;
 use crate::count::counted;
 use crate::error::Result;
 use crate::job::Member;
-use crate::journal::{JobFolder, Note, StateDir};
+use crate::journal::{JobFolder, Note, NoteName, StateDir};
 use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
 use crate::sync::Mutex;
 
-const COUNT: Note<u64> = Note::named("rewritten objects");
+const COUNT: Note<u64> = Note::new(NoteName::REWRITTEN_OBJECTS);
 
 /// The objects of one collection that a job has written again.
 pub(crate) struct RewrittenObjects {

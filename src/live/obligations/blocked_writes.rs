@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::error::{Error, Result};
-use crate::journal::{JobFolder, Note, Obligation};
+use crate::journal::{JobFolder, Note, NoteName, Obligation};
 use crate::live::obligations::block_limit::BlockLimit;
 use crate::live::server::ServerHandle;
 use crate::live::tenants::presence::fetch_tenants_with_status;
@@ -28,7 +28,7 @@ use crate::weaviate::{
 
 /// The note in a job's state that holds, as JSON, the property names that each collection had when the job blocked its
 /// writes.
-const PROPERTIES_AT_BLOCK: Note<String> = Note::named("properties at block");
+const PROPERTIES_AT_BLOCK: Note<String> = Note::new(NoteName::PROPERTIES_AT_BLOCK);
 
 /// How many times in a row, without a delay, a job lists the writable shards and makes them read-only. Each round may
 /// find tenants that were created in the meantime.

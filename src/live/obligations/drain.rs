@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use crate::error::Result;
-use crate::journal::{JobFolder, Note, Obligation};
+use crate::journal::{JobFolder, Note, NoteName, Obligation};
 use crate::live::obligations::blocked_writes::fetch_shard_states;
 use crate::model::CollectionName;
 use crate::session::Session;
@@ -16,10 +16,10 @@ use crate::weaviate::{Capability, Client, ShardState, ShardStatus};
 
 /// The note in a job's state that says how long to wait, in milliseconds, before writes to the source are allowed
 /// again. Zero means that no wait is pending.
-const PENDING_WAIT: Note<u64> = Note::named("pending drain");
+const PENDING_WAIT: Note<u64> = Note::new(NoteName::PENDING_DRAIN);
 /// The note in a job's state that says why the source may have accepted writes during the wait of `--drain`. It is
 /// empty if the source stayed blocked.
-const LOST_BLOCK_REASON: Note<String> = Note::named("doubt about drain");
+const LOST_BLOCK_REASON: Note<String> = Note::new(NoteName::DOUBT_ABOUT_DRAIN);
 
 /// The default of `--drain`: how long a server of this `version` may still work on a write that it has received.
 /// `may_wait` is true if the write can wait for another node or for a vectorizer.

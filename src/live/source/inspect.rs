@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::archive::tenants_hash;
 use crate::error::{Error, Kind, Restart, Result};
 use crate::event::Plan;
-use crate::journal::{Note, State};
+use crate::journal::{Note, NoteName, State};
 use crate::listing::reconcile;
 use crate::live::handle::{CollectionHandle, Fields};
 use crate::live::identity::{IdentityMarks, read_witnesses_across_tenants};
@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::weaviate::{Client, Incarnation, TenantState, TenantStatus};
 
 /// The note in a job's state that holds a hash of the names of the tenants that `--tenant` selected at the job's start.
-const SELECTED_TENANTS_HASH: Note<String> = Note::named("selected tenants");
+const SELECTED_TENANTS_HASH: Note<String> = Note::new(NoteName::SELECTED_TENANTS);
 
 /// What a backup or a copy has found in its source collection before reading it: shard names, tenants and object
 /// counts.

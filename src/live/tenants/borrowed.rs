@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 use crate::journal::{
-    Encoding, FilePerCollection, JobFolder, JobRecord, Note, Obligation, OnDamage, OnRestart,
-    OneFile, State, StateDir,
+    Encoding, FilePerCollection, JobFolder, JobRecord, Note, NoteName, Obligation, OnDamage,
+    OnRestart, OneFile, State, StateDir,
 };
 use crate::live::tenants::change::change_status_skipping_deleted_tenants;
 use crate::live::tenants::presence::fetch_tenants_with_status;
@@ -44,7 +44,7 @@ const ACTIVATED_TENANTS: JobRecord<FilePerCollection, Vec<String>> = JobRecord {
 
 /// The note that is true while a copy has ended its writes to a target and expects applications there. Every write to a
 /// borrowed tenant is then theirs.
-pub(crate) const IS_LEFT_TO_APPLICATIONS: Note<bool> = Note::named("left to applications");
+pub(crate) const IS_LEFT_TO_APPLICATIONS: Note<bool> = Note::new(NoteName::LEFT_TO_APPLICATIONS);
 
 /// The record of the inactive tenants that a restore or a copy has activated in one collection.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use crate::error::Result;
-use crate::journal::{Flag, JobFolder, Note, Obligation, State};
+use crate::journal::{Flag, JobFolder, Note, NoteName, Obligation, State};
 use crate::live::tenants::borrowed;
 use crate::live::tenants::change::{change_status_skipping_deleted_tenants, deactivate_if_active};
 use crate::live::tenants::presence::fetch_tenants_with_status;
@@ -24,11 +24,11 @@ use crate::weaviate::{Client, Role, TenantStatus};
 
 /// An entry in the state of a job that only reads: when it activated each tenant and how many objects the tenant had
 /// then, as JSON.
-const ACTIVATIONS: Note<String> = Note::named("activations");
+const ACTIVATIONS: Note<String> = Note::new(NoteName::ACTIVATIONS);
 
 /// A flag in the state of a backup for each tenant that another program has activated, written to or deactivated while
 /// the backup meant to have it active only for itself.
-const USED_BY_OTHERS: Flag = Flag::named("used by others");
+const USED_BY_OTHERS: Flag = Flag::new(NoteName::USED_BY_OTHERS);
 
 /// The time and the object count of the activation of each tenant that the job must still deactivate, by a hash of the
 /// names of collection and tenant.

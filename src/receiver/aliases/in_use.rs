@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use crate::error::{Error, Kind, Result};
 use crate::job::{Pass, Phase};
-use crate::journal::{Flag, JobFolder, Note, State};
+use crate::journal::{Flag, JobFolder, Note, NoteName, State};
 use crate::live::identity::IdentityMarks;
 use crate::model::CollectionName;
 use crate::printed;
@@ -28,11 +28,12 @@ use crate::weaviate::{Client, Collection};
 
 /// The key in the job's state for the aliases that the job expects to lead to a target: those that led to its name
 /// before the job, and those that the job has pointed there. The names are separated by spaces.
-pub(in crate::receiver) const EXPECTED_ALIASES: Note<String> = Note::named("expected aliases");
+pub(in crate::receiver) const EXPECTED_ALIASES: Note<String> =
+    Note::new(NoteName::EXPECTED_ALIASES);
 
 /// A flag in the job's state that says that a copy has begun to give its targets the aliases of their sources. Earlier
 /// releases recorded only this flag, and not the names of the aliases.
-const COPIES_ALIASES: Flag = Flag::named("copies aliases");
+const COPIES_ALIASES: Flag = Flag::new(NoteName::COPIES_ALIASES);
 
 /// What a command is about to do with an unfinished job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

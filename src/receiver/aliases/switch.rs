@@ -6,7 +6,7 @@
 
 use crate::error::{Error, Kind, Result};
 use crate::job::{JobId, Member};
-use crate::journal::{Note, State};
+use crate::journal::{Note, NoteName, State};
 use crate::live::permissions::{self, StepNeedingPermission};
 use crate::live::server::ServerHandle;
 use crate::model::CollectionName;
@@ -21,11 +21,16 @@ use crate::weaviate::Collection;
 
 /// The key in a copy's state for the alias that `--switch-alias` names. A later attempt of a copy may add that flag, so
 /// the alias is not part of the job's identity, as it is in a restore.
-pub(crate) const COPY_SWITCH_ALIAS: Note<String> = Note::named("alias");
+pub(crate) const COPY_SWITCH_ALIAS: Note<String> = Note::new(NoteName::ALIAS);
 
 /// The key in the job's state for a warning that is shown at the job's end: the job has created a new alias, while
 /// other aliases still lead to the source.
-const NEW_ALIAS_WARNING: Note<String> = Note::named("new alias");
+const NEW_ALIAS_WARNING: Note<String> = Note::new(NoteName::NEW_ALIAS);
+
+/// The note of a copy with the collection that a target's alias led to before the job.
+const PREVIOUS_IN_COPY: Note<String> = Note::new(NoteName::ALIASED);
+/// The note of a restore with the collection that a target's alias led to before the job.
+const PREVIOUS_IN_RESTORE: Note<String> = Note::new(NoteName::ALIAS_LED_TO);
 
 /// What a job has recorded about the alias that `--switch-alias` is to point at one of its targets.
 pub(crate) struct AliasSwitch {
@@ -41,7 +46,12 @@ pub(crate) struct AliasSwitch {
 /// under different names.
 fn previous_alias_target_note(state: &State, member: Member) -> Note<String> {
     let is_copy = RecordedJob::of(state).kind().has_source_server();
-    Note::named(if is_copy { "aliased" } else { "alias led to" }).of_member(member)
+    let note = if is_copy {
+        PREVIOUS_IN_COPY
+    } else {
+        PREVIOUS_IN_RESTORE
+    };
+    note.of_member(member)
 }
 
 impl AliasSwitch {

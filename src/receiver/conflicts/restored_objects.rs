@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use crate::count::counted;
 use crate::error::Result;
 use crate::job::{ConflictPolicy, Member, Verdict};
-use crate::journal::{JobFolder, Note, State};
+use crate::journal::{JobFolder, Note, NoteName, State};
 use crate::listing::versions::Version;
 use crate::model::{Key, Tenant};
 use crate::printed::PrintedCommand;
@@ -25,13 +25,13 @@ use crate::receiver::target_setup::creation::PreparedCollection;
 use crate::recorded::{RecordedJob, past};
 
 /// The notes of a restore that hold a time before its first write and one after its last, in Unix milliseconds.
-const WRITES_BEGAN: Note<i64> = Note::named("writes began");
-const WRITES_ENDED: Note<i64> = Note::named("writes ended");
+const WRITES_BEGAN: Note<i64> = Note::new(NoteName::WRITES_BEGAN);
+const WRITES_ENDED: Note<i64> = Note::new(NoteName::WRITES_ENDED);
 /// The note for each collection of a restore that holds the start of its archive, in Unix milliseconds.
-const ARCHIVE_TIME: Note<i64> = Note::named("archive time");
+const ARCHIVE_TIME: Note<i64> = Note::new(NoteName::ARCHIVE_TIME);
 /// The note for each collection in which a merge has kept restored objects. It is empty until the job has counted them,
 /// and then has their number and the commands that overwrite them.
-const KEPT_RESTORED: Note<String> = Note::named("kept restored objects");
+const KEPT_RESTORED: Note<String> = Note::new(NoteName::KEPT_RESTORED_OBJECTS);
 
 /// The name of the job's file with the keys of the kept objects, and of its lists of their ids.
 const TOPIC: &str = "restored";

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::count::{counted, grouped};
 use crate::error::{Error, Kind, Result};
 use crate::job::Verdict;
-use crate::journal::Note;
+use crate::journal::{Note, NoteName};
 use crate::live::indexes::{
     CheckGaps, MISSING_FROM_INDEX, Miss, UNREACHED_BY_SEARCH, duplicate_vectors_message,
     keys_of_misses,
@@ -20,7 +20,7 @@ use crate::receiver::plan::time_to_live::TimeToLiveRule;
 
 /// The key in the job's state for the result of a target's search check, a [`SearchCheckResult`] as JSON. It is not set
 /// until the check has found something to report.
-const FINDABILITY: Note<String> = Note::named("searches");
+const FINDABILITY: Note<String> = Note::new(NoteName::SEARCHES);
 /// The maximum number of unfindable or missing objects that the report names as examples.
 const MAX_NAMED_OBJECTS: usize = 3;
 

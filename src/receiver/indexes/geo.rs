@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::error::Result;
 use crate::job::Member;
-use crate::journal::{Note, Obligation};
+use crate::journal::{Note, NoteName, Obligation};
 use crate::live::indexes::Miss;
 use crate::receiver::indexes::searchable::MakeSearchableStage;
 use crate::receiver::{Receiver, Supplier, Target};
@@ -21,7 +21,7 @@ use crate::weaviate::{CollectionIndexSettings, Index};
 
 /// The note for a target whose geo indexes await the server's cleanup: the end of the wait, in Unix milliseconds by the
 /// server's clock, or [`NOT_BEGUN`].
-const CLEANUP_DUE: Note<i64> = Note::named("geo cleanup");
+const CLEANUP_DUE: Note<i64> = Note::new(NoteName::GEO_CLEANUP);
 const NOT_BEGUN: i64 = 0;
 /// The server's fixed time between two cleanups, which is five minutes, and some time for the cleanup itself.
 const CLEANUP_MILLISECONDS: i64 = 320_000;

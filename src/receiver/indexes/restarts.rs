@@ -14,7 +14,7 @@ use crate::compare::diff::{OwnWrites, UndoneObjects, UndoneWrites};
 use crate::count::{counted, some_of};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Verdict};
-use crate::journal::Note;
+use crate::journal::{Note, NoteName};
 use crate::listing::versions::{Version, Versions};
 use crate::live::indexes::IndexCheck;
 use crate::model::Tenant;
@@ -25,16 +25,16 @@ use crate::session::shares::SHARE;
 use crate::weaviate::Uptime;
 
 /// The note with a target's [`UptimeRecord`] as JSON. Jobs of earlier releases lack it.
-const UPTIME: Note<String> = Note::named("uptime");
+const UPTIME: Note<String> = Note::new(NoteName::UPTIME);
 /// The note with a time by the target's clock, in Unix milliseconds, at which the last attempt had yet to write
 /// references.
-const REFERENCES_BEGAN: Note<i64> = Note::named("references began");
+const REFERENCES_BEGAN: Note<i64> = Note::new(NoteName::REFERENCES_BEGAN);
 /// The note for a target in which a batch has ended without the flush that a graph needs.
-const HAS_UNFLUSHED_BATCH: Note<bool> = Note::named("unflushed batch");
+const HAS_UNFLUSHED_BATCH: Note<bool> = Note::new(NoteName::UNFLUSHED_BATCH);
 /// The note for a target with an unflushed batch whose server has restarted.
-const MAY_HAVE_ISLANDS: Note<bool> = Note::named("restart without flush");
+const MAY_HAVE_ISLANDS: Note<bool> = Note::new(NoteName::RESTART_WITHOUT_FLUSH);
 /// The note with the sentence about the writes that a power cut has undone in a target.
-const UNDONE_WRITES: Note<String> = Note::named("undone writes");
+const UNDONE_WRITES: Note<String> = Note::new(NoteName::UNDONE_WRITES);
 
 /// The precision of the time in the server's replies, in milliseconds.
 const SERVER_TIME_PRECISION_MS: i64 = 1_000;

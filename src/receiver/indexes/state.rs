@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::compare::verify::stage;
 use crate::error::Result;
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, NoteName};
 use crate::listing::versions::{Version, Versions};
 use crate::live::indexes::{
     GraphDoubt, NoQueueAnswerCache, RewrittenObjects, reindexer_with_recorded_doubts,
@@ -22,7 +22,7 @@ use crate::sync::Mutex;
 use crate::weaviate::{Client, Reindexer, Uptime};
 
 /// The note for a target whose graph indexes have been seen damaged. It outlasts the repair, which removes the evidence.
-const HAS_DAMAGED_GRAPHS: Note<bool> = Note::named("damaged graphs");
+const HAS_DAMAGED_GRAPHS: Note<bool> = Note::new(NoteName::DAMAGED_GRAPHS);
 
 /// What one attempt of a job knows about the indexes of one target collection, and about its own writes since it last
 /// checked them.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::job::{Job, Member};
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, NoteName};
 use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
 use crate::pipe::{Page, Selection};
@@ -32,7 +32,7 @@ use crate::recorded::{ExactKind, RecordedJob};
 use crate::weaviate::MAX_CLOCK_SKEW_MS;
 
 /// The note for a target to which the job has written objects without a look, because the server has refused it.
-const HAS_REFUSED_LOOK: Note<bool> = Note::named("refused look");
+const HAS_REFUSED_LOOK: Note<bool> = Note::new(NoteName::REFUSED_LOOK);
 
 /// How a foreign object counts in the result. The job does not write it in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

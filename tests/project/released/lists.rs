@@ -15,7 +15,7 @@ use support::program::{World, schema, start};
 use crate::released::{read, released, server};
 
 /// The lines of a list, without comments.
-fn list(name: &str) -> Vec<String> {
+pub fn list(name: &str) -> Vec<String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/project/released/interface");
     let text = read(&folder.join(name));
     let lines = text.lines().filter(|line| !line.starts_with('#'));

@@ -5,6 +5,7 @@ mod findings;
 mod jobs;
 mod lists;
 mod nights;
+mod notes;
 mod points;
 mod recovery;
 mod remains;

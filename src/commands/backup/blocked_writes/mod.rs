@@ -14,7 +14,7 @@ use crate::commands::backup::job::Backup;
 use crate::commands::backup::{BackupOptions, BlockedUntil};
 use crate::error::{Error, Kind, Result};
 use crate::event::Plan;
-use crate::journal::{JobFolder, Note, State};
+use crate::journal::{JobFolder, Note, NoteName, State};
 use crate::live::assurance::check_completeness_provable;
 use crate::live::obligations;
 use crate::live::obligations::blocked_writes::WriteBlock;
@@ -29,10 +29,10 @@ use watch::{BlockWatch, BlockWatchedSource, UNBLOCKED};
 
 /// A note in the job's state that is set once the collection has been read under a write block. Its text says why some
 /// writes may have been accepted despite the block, and is empty if none were.
-const READ: Note<String> = Note::named("read while blocked");
+const READ: Note<String> = Note::new(NoteName::READ_WHILE_BLOCKED);
 
 /// A note in the job's state with the value of `--block-writes-at-most`.
-const LIMIT: Note<humantime::Duration> = Note::named("block writes at most");
+const LIMIT: Note<humantime::Duration> = Note::new(NoteName::BLOCK_WRITES_AT_MOST);
 
 /// Records the limit of `--block-writes-at-most` in the job's state, for later attempts that are resumed by the job's
 /// id.

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Error, Kind, Result};
 use crate::job::{Bounds, Cursor, Intent, Lane};
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, NoteName};
 use crate::model::{CollectionName, Key};
 use crate::pipe::{Budget, Page, Source};
 use crate::sync::Mutex;
 use crate::weaviate::Client;
 
 /// A note with the name of a shard that accepted writes while the blocked collection was read.
-pub(super) const UNBLOCKED: Note<String> = Note::named("unblocked shard");
+pub(super) const UNBLOCKED: Note<String> = Note::new(NoteName::UNBLOCKED_SHARD);
 
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 

@@ -22,10 +22,9 @@ use crate::live::assurance::StaleReplicaCheck;
 use crate::live::identity::{IsSameCollection, identify_existing_collection, replicas};
 use crate::live::lookup;
 use crate::live::progress::ListedObjects;
-use crate::live::tenants::activation::TENANTS_WITH_COUNT_MISMATCH;
 use crate::live::tenants::presence::TenantObstacle;
 use crate::model::{Definition, Tenant};
-use crate::recorded::notes::job_start_millis;
+use crate::recorded::notes::{UNCOUNTED_TENANTS, job_start_millis};
 use crate::weaviate::definitions_match;
 
 /// How many times a tenant's ids are listed before the backup believes that the server counts more objects than it
@@ -61,9 +60,7 @@ impl Backup<'_> {
             .iter()
             .map(|(_, count)| *count)
             .sum();
-        let uncounted = TENANTS_WITH_COUNT_MISMATCH
-            .of(&self.folder.state()?)?
-            .unwrap_or(0)
+        let uncounted = UNCOUNTED_TENANTS.of(&self.folder.state()?)?.unwrap_or(0)
             + presence.state_change_count();
         let is_still = uncounted == 0 && facts.created_archive()?.counted == counted;
         self.record_read_assurance(is_still.then_some(counted), self.count_objects_read(job)?)

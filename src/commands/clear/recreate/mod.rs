@@ -15,7 +15,7 @@ use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::clear::archived_copy::ArchivedCopy;
 use crate::engine::Stop;
 use crate::error::{Error, Kind, Restart, Result};
-use crate::journal::{JobFolder, Note, Obligation};
+use crate::journal::{JobFolder, Note, NoteName, Obligation};
 use crate::live::identity::{
     IdentityDoubt, IdentityMarks, IsSameCollection, identify_existing_collection,
 };
@@ -32,7 +32,7 @@ pub(super) use creation::create_collection_from_schema;
 use creator::{Creator, SchemaMatch};
 
 /// The note with the shard names of the collection that this job has re-created.
-const CREATED: Note<String> = Note::named("made shards");
+const CREATED: Note<String> = Note::new(NoteName::MADE_SHARDS);
 
 /// A collection to delete and re-create, and the job folder that holds its schema.
 pub(in crate::commands) struct Recreation {

@@ -23,7 +23,7 @@ use crate::commands::copy::migration::left_blocked;
 use crate::commands::copy::migration::rounds::{Participant, Rounds};
 use crate::error::{Error, Kind, Result};
 use crate::job::{Job, Member, Verdict};
-use crate::journal::{Note, Obligation};
+use crate::journal::{Note, NoteName, Obligation};
 use crate::live::obligations::block_limit::{
     BlockLimit, NOT_SWITCHED, block_time_limit_error, format_in_whole_millis,
 };
@@ -36,10 +36,10 @@ use crate::sync::erased;
 use crate::weaviate::version_numbers;
 
 /// The note with the result of the last pass with blocked writes, as JSON. It is recorded before an alias is switched.
-const PASSED: Note<String> = Note::named("cut over");
+const PASSED: Note<String> = Note::new(NoteName::CUT_OVER);
 /// The note that describes what went wrong in the source while writes were blocked, such as a new property without an
 /// index.
-pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::named("damage by block");
+pub(in crate::commands::copy) const DAMAGE: Note<String> = Note::new(NoteName::DAMAGE_BY_BLOCK);
 /// The most times that a cut-over blocks writes. It tries again if its last pass is not proven to have seen every
 /// replica.
 const MAX_BLOCKS: u32 = 3;

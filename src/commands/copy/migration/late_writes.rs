@@ -19,13 +19,13 @@ use crate::commands::copy::tenant_watch::LOOK_INTERVAL;
 use crate::commands::copy::tenants::SourceTenants;
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
-use crate::journal::{Note, Obligation};
+use crate::journal::{Note, NoteName, Obligation};
 use crate::live::tenants::TENANTS_PER_WINDOW;
 use crate::model::Tenant;
 use crate::sync::erased;
 
 /// The note with the [`Suspects`] of one source, as JSON.
-const SUSPECTS: Note<String> = Note::named("late writes");
+const SUSPECTS: Note<String> = Note::new(NoteName::LATE_WRITES);
 /// The most tenants that the report describes one by one.
 const MAX_NAMED: usize = 10;
 

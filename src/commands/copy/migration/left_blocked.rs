@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::error::Result;
-use crate::journal::{JobFolder, Note};
+use crate::journal::{JobFolder, Note, NoteName};
 use crate::live::obligations;
 use crate::live::obligations::blocked_writes::is_write_block;
 use crate::session::Session;
@@ -16,9 +16,9 @@ use crate::weaviate::Client;
 
 /// The note with the start of the blocked time that is not in [`TOTAL`] yet, in Unix milliseconds by this machine's
 /// clock.
-const SINCE: Note<i64> = Note::named("blocked since");
+const SINCE: Note<i64> = Note::new(NoteName::BLOCKED_SINCE);
 /// The note with the total milliseconds for which interrupted attempts have left writes blocked.
-const TOTAL: Note<u64> = Note::named("left blocked for");
+const TOTAL: Note<u64> = Note::new(NoteName::LEFT_BLOCKED_FOR);
 
 /// Records the current time as the start of a block. Call it before writes are blocked.
 pub(super) fn record_block_start(folder: &JobFolder) -> Result<()> {

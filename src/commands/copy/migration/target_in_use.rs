@@ -17,7 +17,7 @@ use crate::commands::copy::job_settings::first_entry_or_error;
 use crate::count::counted;
 use crate::earlier::Earlier;
 use crate::error::{Error, Kind, Result};
-use crate::journal::{JobFolder, Note, State};
+use crate::journal::{JobFolder, Note, NoteName, State};
 use crate::listing::key_merge::KeyStream;
 use crate::listing::keys::Keys;
 use crate::live::handle::Fields;
@@ -29,9 +29,9 @@ use crate::session::Session;
 use crate::weaviate::{Client, Collection};
 
 /// When the job was last running, by the target's clock, in Unix milliseconds.
-const RUNNING_AT: Note<i64> = Note::named("running at");
+const RUNNING_AT: Note<i64> = Note::new(NoteName::RUNNING_AT);
 /// When the job was last undoing its nudges, by the same clock. It explains writes to the nudged objects alone.
-const UNDOING_AT: Note<i64> = Note::named("undoing at");
+const UNDOING_AT: Note<i64> = Note::new(NoteName::UNDOING_AT);
 const INTERVAL: Duration = Duration::from_secs(30);
 /// How long after the last recorded time the target may still store a write of the job itself, in milliseconds. It
 /// allows one [`INTERVAL`], 90 s for a batch in flight, and 60 s between the clocks of two nodes.

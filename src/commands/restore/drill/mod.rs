@@ -30,7 +30,8 @@ use crate::event::Plan;
 use crate::inventory::record;
 use crate::job::{Identity, JobKind};
 use crate::journal::{
-    Encoding, Flag, JobFolder, JobRecord, Note, Obligation, OnDamage, OnRestart, OneFile, State,
+    Encoding, Flag, JobFolder, JobRecord, Note, NoteName, Obligation, OnDamage, OnRestart, OneFile,
+    State,
 };
 use crate::listing::key_merge::KeyStream as _;
 use crate::listing::keys::Keys;
@@ -50,13 +51,13 @@ use verb::Drill;
 pub(crate) use verb::DrillResult;
 
 /// The seconds that earlier attempts of the drill have worked.
-const SPENT: Note<f64> = Note::named("seconds spent");
+const SPENT: Note<f64> = Note::new(NoteName::SECONDS_SPENT);
 /// The time at which the current attempt began. [`SPENT`] counts only the work before that time.
-const SINCE: Note<Timestamp> = Note::named("working since");
+const SINCE: Note<Timestamp> = Note::new(NoteName::WORKING_SINCE);
 /// Set once the results of the drill are recorded, so that only the deletion of the scratch collections is left.
-const RECORDED: Flag = Flag::named("results recorded");
+const RECORDED: Flag = Flag::new(NoteName::RESULTS_RECORDED);
 /// Set once an attempt has ended early and has begun to delete the scratch collections.
-const ABANDONED: Flag = Flag::named("abandoned");
+const ABANDONED: Flag = Flag::new(NoteName::ABANDONED);
 /// The record of what a drill has found out about each of its collections.
 const RESULTS: JobRecord<OneFile, Vec<DrillResult>> = JobRecord {
     file: OneFile("drill.json"),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::commands::backup::safety_archive::SafetyCheck;
 use crate::commands::restore::facts::DeletionOutcome;
-use crate::commands::restore::replace::{DELETE_UNTIL, OVERWRITE_UNTIL, deletion_list_path};
+use crate::commands::restore::replace::deletion_list_path;
 use crate::engine::Amount;
 use crate::error::Result;
 use crate::event::Event;
@@ -22,6 +22,7 @@ use crate::model::{Definition, Key, ObjectId, Tenant, Times};
 use crate::pipe::{Budget, Page};
 use crate::proof::{SafetyPromise, SafetyProof};
 use crate::receiver::{Target, write_page_with_retries};
+use crate::recorded::notes::{DELETE_UNTIL, LAST_COVERED_UPDATE};
 use crate::session::progress_counter::ProgressCounter;
 use crate::weaviate::{CollectionEraser, ObjectChangeKind};
 
@@ -97,7 +98,7 @@ fn latest_update_to_delete(target: &Target<'_>) -> Result<i64> {
     let member = target.member;
     let is_saved = SafetyPromise::of_job(&state, member)?.is_made;
     let note = match DELETE_UNTIL.of_member(member) {
-        own if is_saved && !own.is_in(&state) => OVERWRITE_UNTIL.of_member(member),
+        own if is_saved && !own.is_in(&state) => LAST_COVERED_UPDATE.of_member(member),
         own => own,
     };
     Ok(note.of(&state)?.unwrap_or(i64::MAX))

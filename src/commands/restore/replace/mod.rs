@@ -17,15 +17,7 @@ use std::path::PathBuf;
 use crate::archive::Archive;
 use crate::error::Result;
 use crate::job::Member;
-use crate::journal::{JobFolder, Note};
-
-/// A note with the latest update time that `--replace` may overwrite. Objects that were updated later are kept, because
-/// the user's confirmation has not counted them, or the archive of `--backup-to` lacks them.
-pub(super) const OVERWRITE_UNTIL: Note<i64> = Note::named("last update archived");
-
-/// A note with the time up to which the archive of `--backup-to` has every update. `--replace` deletes no object that
-/// was updated later: a backup that was resumed lacks some objects that the comparison has seen.
-const DELETE_UNTIL: Note<i64> = Note::named("last update to delete");
+use crate::journal::JobFolder;
 
 /// The path of the file with the versions of the target's objects that were found equal to those in `archive`. The name
 /// depends on the archive, because a job may continue with another one. The file is missing on another machine and in

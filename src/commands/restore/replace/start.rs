@@ -11,9 +11,7 @@ use crate::commands::driver::Driver;
 use crate::commands::request::{BackupOptions, Request, Work};
 use crate::commands::restore::ArchivePlan;
 use crate::commands::restore::replace::survey::{Survey, find_witnesses};
-use crate::commands::restore::replace::{
-    DELETE_UNTIL, OVERWRITE_UNTIL, deletion_list_path, equal_objects_list_path,
-};
+use crate::commands::restore::replace::{deletion_list_path, equal_objects_list_path};
 use crate::count::counted;
 use crate::error::{Error, Kind, Result};
 use crate::job::{Identity, JobKind, Member};
@@ -26,6 +24,7 @@ use crate::model::Tenant;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::proof::SafetyPromise;
 use crate::receiver::{compared_update_times_path, seen_keys_path};
+use crate::recorded::notes::{DELETE_UNTIL, LAST_COVERED_UPDATE};
 use crate::recorded::past;
 use crate::session::server::Server;
 use crate::session::{ClaimedJob, Session};
@@ -202,7 +201,7 @@ impl<'a> ReplaceStart<'a> {
             None => SafetyPromise::record(state, member, None),
         }
         let until = self.archived_until.min(self.survey.seen_until);
-        OVERWRITE_UNTIL.of_member(member).set(state, &until);
+        LAST_COVERED_UPDATE.of_member(member).set(state, &until);
         DELETE_UNTIL
             .of_member(member)
             .set(state, &self.archived_until);
@@ -227,7 +226,7 @@ impl ArchivePlan {
         let completed;
         if SafetyPromise::of_job(state, member)?.lacks_path() {
             // Without that note, the collection did not exist at the start of the job.
-            let had_objects = OVERWRITE_UNTIL.of_member(member).is_in(state);
+            let had_objects = LAST_COVERED_UPDATE.of_member(member).is_in(state);
             let found = self.find_unrecorded_safety_archive(session, state)?;
             let found = if had_objects {
                 found.as_deref().map(Path::new)

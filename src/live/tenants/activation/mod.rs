@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::error::Result;
 use crate::job::{Bounds, Cursor, Intent, Lane, LaneId};
-use crate::journal::{Flag, JobFolder};
+use crate::journal::{Flag, JobFolder, NoteName};
 use crate::live::handle::CollectionHandle;
 use crate::live::identity::IdentityGuard;
 use crate::live::tenants::presence::{TenantObstacle, TenantStateTracker};
@@ -25,7 +25,6 @@ use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::{Budget, Page, Selection, Source};
 use crate::sync::Mutex;
 use crate::weaviate::CollectionSource;
-pub(crate) use read_counts::TENANTS_WITH_COUNT_MISMATCH;
 use read_counts::{TenantReadCounts, key_counts_by_tenant};
 
 /// The number of tenants that the server can list at a lower cost than one page of objects. The reader uses this number
@@ -33,7 +32,7 @@ use read_counts::{TenantReadCounts, key_counts_by_tenant};
 const TENANTS_LISTED_PER_PAGE: u64 = 500;
 
 /// A flag in the job's state: the job has left out a deactivated tenant, although it may have read some of its objects.
-pub(crate) const TENANT_CUT_SHORT: Flag = Flag::named("tenant cut short");
+pub(crate) const TENANT_CUT_SHORT: Flag = Flag::new(NoteName::TENANT_CUT_SHORT);
 
 /// The inactive tenants that a job may activate while it reads them, with the folder of that job, which records the
 /// activations so that they are undone.

@@ -10,18 +10,14 @@ use std::sync::atomic::Ordering;
 use super::{ActivatingSource, CollectionBackedSource};
 use crate::error::Result;
 use crate::job::{Lane, Receipt};
-use crate::journal::Note;
 use crate::listing::pages::Pages;
 use crate::live::handle::{CollectionHandle, Fields};
 use crate::model::{Key, Tenant};
 use crate::pipe::{Budget, Page, Selection, Source};
+use crate::recorded::notes::UNCOUNTED_TENANTS;
 
 /// The size of a page when the ids of a tenant are listed a second time, to explain a count that differs.
 const RELISTING_BUDGET: Budget = Budget::of(1_000, 4 << 20);
-
-/// An entry in the job's state: the number of activated tenants in which the server counts more or fewer objects than
-/// the job has read, unless a second listing explains the difference.
-pub(crate) const TENANTS_WITH_COUNT_MISMATCH: Note<u64> = Note::named("uncounted tenants");
 
 /// The numbers of objects that an `ActivatingSource` has read, and the server's counts with which it compares them.
 #[derive(Default)]
@@ -124,7 +120,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
             client.note_replica_lacks_objects(name, why.to_owned());
-            let note = TENANTS_WITH_COUNT_MISMATCH.of_member(lane.member);
+            let note = UNCOUNTED_TENANTS.of_member(lane.member);
             let before = note.of(&self.folder.state()?)?.unwrap_or(0);
             self.folder
                 .update_state(|state| note.set(state, &(before + uncounted)))?;
