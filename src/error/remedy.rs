@@ -3,8 +3,9 @@
 //! A hint is a sentence for people, and may be reworded at any time. Where a caller needs to know what a hint advises,
 //! or where `cli` words the advice for the command that is running, the error carries a [`Remedy`] beside the sentence.
 //!
-//! No decision reads our own messages, with one exception that changes only what is printed: before `driver`,
-//! `meant_job` and the two `leftovers` modules add how to end a job, they look whether the hint already names that job or that command.
+//! No decision reads the message or the hint of an error, with one exception that changes only what is printed: before
+//! `driver`, `meant_job` and the two `leftovers` modules add how to end a job, they look whether the hint already names that
+//! job or that command. The reason of a reject is stored as text, and only `pipe/reject_reasons.rs` reads our own.
 
 /// What the hint of an error advises.
 #[derive(Clone, Debug, PartialEq, Eq)]

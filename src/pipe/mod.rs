@@ -13,6 +13,7 @@ mod group;
 mod mask;
 mod pace;
 mod portion;
+pub(crate) mod reject_reasons;
 mod selection;
 pub(crate) mod server_time;
 mod stamps;
@@ -27,6 +28,7 @@ pub use group::Group;
 pub use mask::{Mask, Masked, PropertiesOf};
 pub(crate) use pace::Pace;
 pub use portion::{Portion, TimeOuts};
+pub(crate) use reject_reasons::RejectCause;
 pub use selection::{Selection, dimensions, is_tenant_name};
 pub(crate) use stamps::StrayStamps;
 pub use suspicion::Suspicion;
@@ -119,7 +121,7 @@ impl Walk for Nothing {
 pub struct Reject {
     /// The id and tenant of the object.
     pub key: Key,
-    /// The reason as the server or the archive gives it.
+    /// The reason as the server, the archive or the job gives it.
     pub reason: String,
 }
 

@@ -83,7 +83,6 @@ pub(crate) use conflicts::content_hashes::{ContentHasher, Contents, HashedConten
 use conflicts::last_writes::LastWrites;
 pub(crate) use conflicts::last_writes::REWRITE_BY_IDS;
 pub(crate) use conflicts::lookup::TargetObjectReader;
-pub(crate) use conflicts::policy::{LACKS_REFERENCES, STAYS_DELETED, reports_prevented_loss};
 pub(crate) use conflicts::{
     MergeOutcomeCounts, OTHER_WRITERS_PLAN_LINE, compared_update_times_path, conflict_error,
     seen_keys_path,

@@ -14,7 +14,7 @@ use crate::count::counted;
 use crate::error::{Error, IoContext, Kind, Result};
 use crate::job::Member;
 use crate::journal::JobFolder;
-use crate::pipe::Reject;
+use crate::pipe::{Reject, RejectCause};
 use crate::weaviate::{is_refused_by_model, reason_of};
 
 /// The maximum number of reasons for rejected objects that are counted separately. All further reasons are counted
@@ -32,6 +32,12 @@ pub(crate) struct RejectGroup {
 }
 
 impl RejectGroup {
+    /// Why the objects of this group were rejected.
+    pub fn cause(&self) -> RejectCause {
+        let (_, words) = &self.first;
+        RejectCause::of(words)
+    }
+
     /// Describes the group of rejected objects in one sentence for the user: their number, an example, the reason and a
     /// hint.
     pub fn to_sentence(&self) -> String {

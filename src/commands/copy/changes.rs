@@ -227,9 +227,6 @@ pub(super) fn vectors_target_may_compute(
     }
 }
 
-/// The reason with which an object is rejected if `--verify` reads it back from the target with other contents.
-pub(super) const ALTERED: &str = "the target has stored other contents than were written";
-
 /// The readers and rules with which a copy compares the objects of its source with those of its target.
 pub(super) struct Comparison {
     pub policy: Policy,

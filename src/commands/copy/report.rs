@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::archive::ReplicaReadGuarantee;
-use crate::commands::copy::changes::{ALTERED, Changes};
+use crate::commands::copy::changes::Changes;
 use crate::commands::copy::collection_copy::CollectionCopy;
 use crate::commands::copy::facts::{MemberFacts, Synced};
 use crate::commands::copy::job_settings::recorded_write_block_settings;
@@ -18,7 +18,7 @@ use crate::journal::{JobFolder, Note, NoteName, Obligation};
 use crate::live::identity::replicas;
 use crate::live::obligations::drain;
 use crate::model::Tenant;
-use crate::pipe::Reject;
+use crate::pipe::{Reject, RejectCause};
 use crate::printed;
 use crate::receiver::{MergeOutcomeCounts, REWRITE_BY_IDS, TargetFacts, dangling_references_note};
 use crate::recorded::notes::{CATCH_UP, ONLY_UNMEASURED};
@@ -77,7 +77,10 @@ impl CollectionCopy<'_> {
             Some(done) => (self.summarise_sync(job, done)?, done.rejects.clone()),
             None => self.summary_and_rejects(job, facts)?,
         };
-        if rejects.iter().any(|it| it.reason == ALTERED) {
+        if rejects
+            .iter()
+            .any(|it| RejectCause::of(&it.reason) == RejectCause::Altered)
+        {
             summary.verdict = summary.verdict.max(Verdict::Different);
         }
         let mut is_only_unmeasured = false;

@@ -19,10 +19,9 @@ use crate::listing::reconcile;
 use crate::live::identity::is_at_job_address;
 use crate::live::obligations::definition::active_tenants_among;
 use crate::model::{Tenant, matches_glob};
-use crate::pipe::Selection;
+use crate::pipe::{RejectCause, Selection};
 use crate::receiver::{
     are_finished_targets_unchanged, note_uncompared_tenants, report_job_already_done,
-    reports_prevented_loss,
 };
 use crate::recorded::{RecordedJob, past};
 use crate::session::{Outcome, Session, add_to_report, outcome_of_finished_job, rejects};
@@ -128,7 +127,7 @@ fn may_erase_what_was_kept(
     let reasons = rejects::read_grouped_by_reason(&folder, Some(planned.target.member))?;
     Ok(reasons
         .iter()
-        .any(|it| reports_prevented_loss(&it.to_sentence())))
+        .any(|it| it.cause() == RejectCause::PreventedLoss))
 }
 
 /// Tells the user that the restore undoes later changes, if it overwrites a collection into which a finished job has

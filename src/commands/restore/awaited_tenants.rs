@@ -21,7 +21,8 @@ use crate::listing::reconcile::parse_reject_reasons;
 use crate::live::tenants::TENANTS_PER_WINDOW;
 use crate::live::tenants::scope::TenantScope;
 use crate::model::{CollectionName, Tenant};
-use crate::receiver::{LACKS_REFERENCES, MergeOutcomeCounts};
+use crate::pipe::RejectCause;
+use crate::receiver::MergeOutcomeCounts;
 use crate::weaviate::TenantStatus;
 
 /// A tenant that a merge has left unchanged, and that has fewer objects than its holder.
@@ -143,7 +144,8 @@ impl CollectionRestore<'_> {
     fn incompletely_restored_tenants(&self, facts: &MemberFacts) -> Result<BTreeSet<Tenant>> {
         let rejects = self.target.folder.rejected()?.unwrap_or_default();
         let reasons = parse_reject_reasons(&rejects, self.number)?.into_iter();
-        let unlinked = reasons.filter(|(_, reason)| *reason == LACKS_REFERENCES);
+        let unlinked =
+            reasons.filter(|(_, reason)| RejectCause::of(reason) == RejectCause::LacksReferences);
         let mut tenants = facts.half_restored_tenants()?;
         tenants.extend(unlinked.map(|(key, _)| key.tenant));
         Ok(tenants)

@@ -11,10 +11,10 @@ use crate::error::Result;
 use crate::job::{Job, Tally, Verdict};
 use crate::live::identity::replicas;
 use crate::model::Tenant;
+use crate::pipe::RejectCause;
 use crate::printed::{Flag, PrintedCommand, Verb};
 use crate::receiver::{
-    MergeOutcomeCounts, REWRITE_BY_IDS, STAYS_DELETED, Supplier, TargetFacts,
-    dangling_references_note, reports_prevented_loss,
+    MergeOutcomeCounts, REWRITE_BY_IDS, Supplier, TargetFacts, dangling_references_note,
 };
 use crate::recorded::notes::{HAS_ITS_ARCHIVE, RESUME_COUNT};
 use crate::session::report::{self, ArchiveDetails};
@@ -342,9 +342,13 @@ impl CollectionRestore<'_> {
         let reasons = rejects::read_grouped_by_reason(&self.target.folder, Some(self.number))?;
         let mut sentences: Vec<String> = reasons.iter().map(|some| some.to_sentence()).collect();
         // `--retry-rejects` is not advised if it would bring deleted objects back.
-        let has_deleted = sentences.iter().any(|it| it.contains(STAYS_DELETED));
+        let has_deleted = reasons
+            .iter()
+            .any(|it| it.cause() == RejectCause::StaysDeleted);
         // An object that was kept to prevent a loss would only be rejected again.
-        let may_lack_references = sentences.iter().any(|it| !reports_prevented_loss(it));
+        let may_lack_references = reasons
+            .iter()
+            .any(|it| it.cause() != RejectCause::PreventedLoss);
         sentences.extend(self.advice_on_missing_targets(&facts.missing_targets));
         let retry = PrintedCommand::of(Verb::RetryRejects, self.target.folder.id());
         if !has_deleted

@@ -17,13 +17,13 @@ use crate::listing::versions::{Version, Versions};
 use crate::live::handle::{CollectionHandle, Fields};
 use crate::live::tenants::presence::none_if_tenant_deleted;
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
+use crate::pipe::reject_reasons::WOULD_LOSE_UNSTATED;
 use crate::pipe::{Budget, Page, Source};
 use crate::receiver::conflicts::content_hashes::{
     ContentHasher, ContentMatch, Contents, HashedContent,
 };
 use crate::receiver::conflicts::crowded_ranges::CrowdedRanges;
 use crate::receiver::conflicts::id_listing::IdListing;
-use crate::receiver::conflicts::policy::WOULD_LOSE_UNSTATED;
 use crate::receiver::vector_names;
 use crate::sync::{Mutex, erased};
 use crate::weaviate::{CollectionSource, ReadPlan, Reindexer};

@@ -4,39 +4,10 @@
 //! wrote it and when. This module does no I/O: `decision` gathers these facts, and the sinks carry the decision out.
 
 use crate::job::ConflictPolicy;
+use crate::pipe::reject_reasons::{
+    CHANGED_WITHOUT_REFERENCES, LACKS_REFERENCES, WOULD_LOSE_PROPERTY, WOULD_LOSE_UNSTATED,
+};
 use crate::receiver::conflicts::content_hashes::ContentMatch;
-
-/// The reason for rejecting an existing object that lacks only references, when the conflict policy forbids adding
-/// them. Either an interrupted job or an application may have written the object that way.
-pub(crate) const LACKS_REFERENCES: &str =
-    "it exists without some of its references, and --on-conflict does not allow adding them";
-
-/// The reason for rejecting an object that an application has changed between the job's two passes, before its
-/// references were written. Overwriting the object would undo that change.
-const CHANGED_WITHOUT_REFERENCES: &str =
-    "it exists without some of its references, and another program has changed it, so it is kept";
-
-/// The reason for rejecting an object that another program has deleted from the target during the job. The job does not
-/// write such an object again.
-pub(crate) const STAYS_DELETED: &str =
-    "another program has deleted it during the job, so it stays deleted";
-
-/// The reason for rejecting an object whose existing version has a value in a property that the job does not write.
-/// Overwriting the object would erase that value.
-const WOULD_LOSE_PROPERTY: &str = "it is kept, because it would lose the value of a property \
-    that only the collection has; --force-schema overwrites it";
-
-/// The reason for rejecting an object whose existing version has a value or a vector about which the source says
-/// nothing.
-pub(super) const WOULD_LOSE_UNSTATED: &str = "it is kept, because it would lose the value of a \
-    property or a vector that the source lacks; merge a source that has them all, or pass \
-    --force-schema to erase them";
-
-/// True if a sentence about rejects says that they were kept whole, because overwriting them would erase a value. Only
-/// the start of the reason counts, because a resumed job may have the rejects of an earlier release.
-pub(crate) fn reports_prevented_loss(sentence: &str) -> bool {
-    sentence.contains("it is kept, because it would lose the value of a property")
-}
 
 /// What a merge does with an object that exists in the target, or that existed there and was deleted during the job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

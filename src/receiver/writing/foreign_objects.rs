@@ -16,14 +16,15 @@ use crate::job::{Job, Member};
 use crate::journal::{JobFolder, Note, NoteName};
 use crate::listing::versions::{Version, Versions};
 use crate::model::Key;
+use crate::pipe::reject_reasons::{LACKS_REFERENCES, STAYS_DELETED};
 use crate::pipe::{Page, Selection};
+use crate::receiver::Target;
 use crate::receiver::aliases::switch::AliasSwitch;
 use crate::receiver::conflicts::content_hashes::{ContentMatch, HashedContent};
 use crate::receiver::conflicts::last_writes::WriteRecorder;
 use crate::receiver::conflicts::lookup::TargetObjectReader;
 use crate::receiver::keys_file::LazyKeysFile;
 use crate::receiver::writing::sinks::SinkFactory;
-use crate::receiver::{LACKS_REFERENCES, STAYS_DELETED, Target};
 use crate::recorded::notes::{
     CATCH_UP, FIRST_FOREIGN_OBJECT, JOURNAL_LOST, JOURNAL_ROLLED_BACK, REPLACES_A_JOB,
     job_start_millis,

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::commands::copy::changes::{ALTERED, Comparison};
+use crate::commands::copy::changes::Comparison;
 use crate::commands::copy::collection_copy::{CollectionCopy, Definitions};
 use crate::error::Result;
 use crate::job::Cursor;
 use crate::model::Key;
+use crate::pipe::reject_reasons::ALTERED;
 use crate::pipe::{Nothing, Page, Reject};
 use crate::receiver::{IncompleteObjects, write_page_with_retries};
 use crate::weaviate::{

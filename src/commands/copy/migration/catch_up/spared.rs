@@ -7,8 +7,7 @@ use super::CatchUp;
 use crate::commands::copy::migration::batch::{BatchOutcome, Copier};
 use crate::error::Result;
 use crate::model::Key;
-use crate::pipe::Reject;
-use crate::receiver::reports_prevented_loss;
+use crate::pipe::{Reject, RejectCause};
 use crate::sync::erased;
 
 impl CatchUp<'_> {
@@ -28,7 +27,7 @@ impl CatchUp<'_> {
         // An interrupted attempt may have planned a write that the next one had to refuse.
         let was_spared = |key: &Key| {
             let reason = self.rejected.get(key);
-            reason.is_some_and(|it| reports_prevented_loss(it))
+            reason.is_some_and(|it| RejectCause::of(it) == RejectCause::PreventedLoss)
         };
         written.retain(|key| !was_spared(key));
 
