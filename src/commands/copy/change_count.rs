@@ -131,7 +131,9 @@ impl CollectionCopy<'_> {
             {
                 let comparison = comparison(&window)?;
                 let counted = Box::pin(count.count_differences_in_window(&comparison, last));
-                self.target.with_tenants_active(&in_target, counted).await?;
+                self.target
+                    .with_tenants_active_until_done(&in_target, counted)
+                    .await?;
             }
         }
         Ok(())

@@ -77,7 +77,7 @@ impl CollectionCopy<'_> {
                 .await?;
             found.extend(
                 target
-                    .with_tenants_active(
+                    .with_tenants_active_until_done(
                         &tenant,
                         self.keys_with_dangling_references(&comparison, keys),
                     )

@@ -117,7 +117,9 @@ impl CollectionCopy<'_> {
                 }
                 Ok(found)
             };
-            let count = self.target.with_tenants_active(&comparison.tenants, count);
+            let count = self
+                .target
+                .with_tenants_active_until_done(&comparison.tenants, count);
             let untouched = self.compare_in_window(window, Box::pin(count)).await?;
             if self.is_live_migration()? {
                 self.watch.mark_resting(untouched);

@@ -108,7 +108,10 @@ impl CollectionCopy<'_> {
             if let Some(last) = in_target.last().filter(|it| walk.has_keys_left_in(it)) {
                 let copier = Copier::new(self, now, comparison(&window)?)?;
                 let copy = Box::pin(self.copy_missing_in_window(&copier, &mut walk, last));
-                copied += self.target.with_tenants_active(&in_target, copy).await?;
+                copied += self
+                    .target
+                    .with_tenants_active_until_done(&in_target, copy)
+                    .await?;
             }
         }
         Ok(copied)

@@ -84,7 +84,7 @@ impl Target<'_> {
                     policy.run("deactivate tenants", reload).await?;
                 }
                 let check = Box::pin(self.search_for_remaining_objects(&window));
-                self.with_tenants_active(&window, check).await?;
+                self.with_tenants_active_until_done(&window, check).await?;
                 thinned.retain(|it| !window.contains(it));
                 self.save_thinned_tenants(&thinned)?;
             }

@@ -60,7 +60,8 @@ impl Target<'_> {
                 }
                 Ok(())
             };
-            self.with_tenants_active(&window, Box::pin(list)).await?;
+            self.with_tenants_active_until_done(&window, Box::pin(list))
+                .await?;
         }
 
         let mut result = self.read_search_check_result()?;

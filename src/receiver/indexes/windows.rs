@@ -70,7 +70,7 @@ impl Target<'_> {
             let windows = self.windows_of_inactive_tenants(open);
             for window in windows {
                 let count = Box::pin(progress.count_and_record_objects(self, &window));
-                counts.extend(self.with_tenants_active(&window, count).await?);
+                counts.extend(self.with_tenants_active_until_done(&window, count).await?);
             }
         }
         Ok(Vec::from_iter(
@@ -111,7 +111,10 @@ impl MakeSearchableStage<'_> {
         };
         for group in active.chunks(active.len().div_ceil(groups).max(TENANTS_PER_WINDOW)) {
             target
-                .with_tenants_active(group, Box::pin(self.run_checks_on_window(group, false)))
+                .with_tenants_active_until_done(
+                    group,
+                    Box::pin(self.run_checks_on_window(group, false)),
+                )
                 .await?;
         }
         if !inactive.is_empty() && !trains && self.recent.is_none() {
@@ -119,7 +122,10 @@ impl MakeSearchableStage<'_> {
         }
         for window in target.windows_of_inactive_tenants(inactive.iter()) {
             target
-                .with_tenants_active(&window, Box::pin(self.run_checks_on_window(&window, true)))
+                .with_tenants_active_until_done(
+                    &window,
+                    Box::pin(self.run_checks_on_window(&window, true)),
+                )
                 .await?;
         }
         Ok(())

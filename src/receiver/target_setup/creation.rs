@@ -257,7 +257,7 @@ impl Target<'_> {
         if marks.witnesses.is_empty() && !borrowed.is_empty() {
             let first = Vec::from_iter(borrowed.into_iter().take(TENANTS_PER_WINDOW));
             marks.add_witnesses(
-                self.with_tenants_active(
+                self.with_tenants_active_until_done(
                     &first,
                     Box::pin(read_witnesses_across_tenants(&live, &first)),
                 )

@@ -15,9 +15,9 @@ use crate::model::Tenant;
 use crate::receiver::Target;
 
 impl Target<'_> {
-    /// Divides the target's tenants into windows, the groups that a stage works on together with `with_tenants_active`.
-    /// The first window has all tenants that are active anyway, if there are any; each of the others has a few of the
-    /// job's inactive tenants. Each window is sorted, and none is empty.
+    /// Divides the target's tenants into windows, the groups that a stage works on together with
+    /// `with_tenants_active_until_done`. The first window has all tenants that are active anyway, if there are any; each
+    /// of the others has a few of the job's inactive tenants. Each window is sorted, and none is empty.
     pub async fn divide_tenants_into_windows(&self) -> Result<Vec<Vec<Tenant>>> {
         let (active, inactive) = self.deactivate_idle_and_partition_tenants().await?;
         let mut windows = vec![active];
@@ -57,7 +57,7 @@ impl Target<'_> {
 
     /// Activates those of these tenants that the job keeps inactive, does `work`, and deactivates them again. Calls
     /// must not be nested. After an error the tenants stay active until the job continues or is cancelled.
-    pub async fn with_tenants_active<T>(
+    pub async fn with_tenants_active_until_done<T>(
         &self,
         tenants: &[Tenant],
         work: impl Future<Output = Result<T>>,

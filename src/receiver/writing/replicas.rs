@@ -93,7 +93,7 @@ impl Target<'_> {
         for window in windows {
             let mut some = keys.to_vec();
             some.retain(|key| window.binary_search(&key.tenant).is_ok());
-            self.with_tenants_active(
+            self.with_tenants_active_until_done(
                 &window,
                 Box::pin(self.ensure_replicas_agree(some, ObjectChangeKind::Written)),
             )

@@ -202,7 +202,9 @@ async fn send_searches(
                 None => {
                     let search = policy.run("search", || target.client.search_index(request));
                     let tenant = std::slice::from_ref(&key.tenant);
-                    let hits = target.with_tenants_active(tenant, search).await?;
+                    let hits = target
+                        .with_tenants_active_until_done(tenant, search)
+                        .await?;
                     let found = Vec::from_iter(hits.iter().map(|hit| hit.id));
                     progress.record_finished_tenants(tenant, &((vector, &key), &found))?;
                     found

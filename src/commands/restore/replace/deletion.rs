@@ -58,7 +58,7 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
     target.guard.require_same_collection().await?;
     let tenant = [first.tenant.clone()];
     target
-        .with_tenants_active(&tenant, target.confirm_same_grpc_server())
+        .with_tenants_active_until_done(&tenant, target.confirm_same_grpc_server())
         .await?;
 
     // Only tenants that stay active may give witnesses.
@@ -78,7 +78,7 @@ pub(in crate::commands::restore) async fn delete_objects_archive_lacks(
             let delete = Box::pin(
                 deletion.delete_unchanged_since_listing(std::mem::take(&mut some), &mut counter),
             );
-            let outcome = target.with_tenants_active(&tenant, delete).await;
+            let outcome = target.with_tenants_active_until_done(&tenant, delete).await;
             none_if_tenant_deleted(&deletion.live, &tenant[0], outcome).await?;
         }
         if is_last {

@@ -78,7 +78,9 @@ impl CatchUp<'_> {
                 member.watch.mark_resting(done);
                 Ok(())
             };
-            target.with_tenants_active(&in_target, copy).await?;
+            target
+                .with_tenants_active_until_done(&in_target, copy)
+                .await?;
         }
         Ok(due.len())
     }
