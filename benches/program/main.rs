@@ -455,7 +455,7 @@ impl Run {
         )
         .await?;
         let name = CollectionName::parse(&set.collection)?;
-        let count = client.count(&name, &Tenant::NONE).await?;
+        let count = client.counts().of(&name, &Tenant::NONE).await?;
         if count != set.objects {
             return Err(format!(
                 "`{name}` holds {count} objects after loading {}",

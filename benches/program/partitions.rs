@@ -140,7 +140,7 @@ impl Run {
         distinct.dedup();
         for tenant in distinct {
             let state = serde_json::from_value(json!({"name": tenant}))?;
-            client.create_tenants(&name, &[state]).await?;
+            client.tenants().create(&name, &[state]).await?;
         }
         let mut tenants = Vec::from(tenants).into_iter().cycle();
         let batches = set.batches(1_000);

@@ -439,7 +439,7 @@ async fn search_every_object(sandbox: &Sandbox, say: &(dyn Fn(&str) + Sync)) -> 
             limit: BATCH as u32,
             with_distances: false,
         };
-        found += client.search_index(query).await?.len();
+        found += client.indexes().search(query).await?.len();
     }
     let result = format!(
         "vector searches find {} of {} objects in `{COPY}`",

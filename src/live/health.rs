@@ -55,7 +55,10 @@ pub async fn health(session: &Session, connection: &Connection) -> Result<Plan> 
         .field("version", version)
         .flag("ready", is_ready);
 
-    let words = match (client.transport(), client.require_grpc_address().and(grpc)) {
+    let words = match (
+        client.transport(),
+        client.grpc_check().require_address().and(grpc),
+    ) {
         (Transport::Rest, _) => "not used".to_owned(),
         (_, Ok(())) => "yes".to_owned(),
         (Transport::Grpc, Err(error)) => return Err(error),

@@ -129,7 +129,7 @@ async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Met
     if !Capability::CurrentApi.is_in(meta.version_numbers()) {
         return use_rest_for_old_server(client, meta);
     }
-    if let Err(error) = client.require_grpc_address() {
+    if let Err(error) = client.grpc_check().require_address() {
         if client.transport() == Transport::Grpc {
             return Err(error);
         }
@@ -140,7 +140,7 @@ async fn connect_grpc_or_use_rest(session: &Session, client: &Client, meta: &Met
         return Ok(());
     }
     let reporter = session.reporter.clone();
-    client.on_late_grpc_failure(move |error| {
+    client.grpc_check().on_late_failure(move |error| {
         reporter.event(&Event::Warning(&rest_fallback_warning(error)));
     });
     let limit = meta.grpc_max_message_size;
@@ -212,12 +212,12 @@ pub(crate) async fn check_grpc_server_via_tenants(
     for tenant in tenants {
         let Err(error) = policy
             .run("compare gRPC with REST", || {
-                client.confirm_grpc(name, tenant)
+                client.grpc_check().confirm(name, tenant)
             })
             .await
         else {
             empty += 1;
-            if !client.awaits_grpc_confirmation(name) || empty == MOST_EMPTY_TENANTS {
+            if !client.grpc_check().awaits_confirmation(name) || empty == MOST_EMPTY_TENANTS {
                 break;
             }
             continue;
@@ -234,7 +234,7 @@ pub(crate) async fn check_grpc_server_via_tenants(
 /// Warns once if the server offers no way to count objects, so that the client counts them by listing them, which is
 /// slow.
 pub(crate) fn warn_if_counting_by_listing(session: &Session, client: &Client) {
-    if client.has_news_of_listing() {
+    if client.counts().has_news_of_listing() {
         session.warn(&format!(
             "{} offers neither GraphQL nor gRPC for counting; objects are counted by listing \
              them, which is slower",

@@ -59,13 +59,16 @@ pub(crate) async fn fetch_training_states(
         return Ok(BTreeMap::new());
     };
     let mut shards = client
+        .indexes()
         .shard_index_states_of(name, tenants)
         .await?
         .unwrap_or_default();
     let unloaded = shards.iter().filter(|it| !it.is_loaded());
     let unloaded = &BTreeSet::from_iter(unloaded.map(|it| quantizers.tenant_of(it))) & tenants;
     for some in Vec::from_iter(&unloaded).chunks(TENANTS_PER_WINDOW) {
-        let loads = some.iter().map(|it| client.first_keys(name, it, 1));
+        let loads = some
+            .iter()
+            .map(|it| client.indexes().first_keys(name, it, 1));
         for loaded in join_all(Vec::from_iter(loads)).await {
             match loaded {
                 Err(error) if error.is_unavailable() => return Err(error),
@@ -76,6 +79,7 @@ pub(crate) async fn fetch_training_states(
     }
     if !unloaded.is_empty() {
         shards = client
+            .indexes()
             .shard_index_states_of(name, tenants)
             .await?
             .unwrap_or_default();

@@ -20,7 +20,7 @@ pub(crate) type ReadOnlyShards = BTreeMap<String, BTreeSet<String>>;
 /// Lists the shards with a read-only replica in all collections of a server. That takes one request, or one for each
 /// collection if the API key may not read the details of the nodes.
 pub(crate) async fn list_read_only_shards(client: &Client) -> Result<ReadOnlyShards> {
-    let found = match client.read_only_shards_from_nodes().await? {
+    let found = match client.shards().read_only_on_nodes().await? {
         Some(found) => found,
         None => {
             let all = client.collections().await?;
@@ -48,12 +48,12 @@ async fn collection_read_only_shards(
     let name = definition.name()?;
     // The server takes seconds to list the shards of inactive tenants, and none of these can be read-only.
     if definition.has_tenants()?
-        && let Ok(tenants) = client.tenants(&name).await
+        && let Ok(tenants) = client.tenants().list(&name).await
         && tenants.iter().all(|it| it.status != TenantStatus::Hot)
     {
         return Ok(Vec::new());
     }
-    let mut shards = match client.shard_states(&name).await {
+    let mut shards = match client.shards().states(&name).await {
         Err(error) if error.unloaded().is_some() => Vec::new(),
         shards => shards?,
     };

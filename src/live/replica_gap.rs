@@ -108,7 +108,8 @@ impl GapMeter<'_> {
         let names = BTreeSet::from_iter(tenants.iter().map(Tenant::to_string));
         let states = self
             .client
-            .fetch_selected_tenant_states(self.name, &names)
+            .tenants()
+            .fetch_selected_states(self.name, &names)
             .await?;
         let active = states.iter().filter(|it| it.status == TenantStatus::Hot);
         Ok(active.map(|it| Tenant::named(&it.name)).collect())

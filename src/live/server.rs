@@ -12,8 +12,8 @@ use crate::retry::Policy;
 use crate::session::Session;
 use crate::weaviate::{Client, Collection, Meta, ShardIndexes, ShardState, TenantState, Uptime};
 
-/// A client for a Weaviate server together with a retry policy. Its methods send the client's request of the same name,
-/// and retry it.
+/// A client for a Weaviate server together with a retry policy. Each method sends one request of the client, and
+/// retries it.
 #[derive(Clone)]
 pub(crate) struct ServerHandle<'a> {
     pub client: &'a Client,
@@ -64,53 +64,96 @@ macro_rules! retried {
     };
 }
 
+/// Like `retried`, for the methods of the client's parts. Each entry has the part and its method before the signature.
+macro_rules! retried_in_parts {
+    ($($doing:literal: $part:ident().$call:ident as $method:ident($($name:ident: $kind:ty),*) -> $answer:ty;)*) => {
+        #[allow(clippy::wrong_self_convention)]
+        impl ServerHandle<'_> {
+            $(
+                pub async fn $method(self, $($name: $kind),*) -> Result<$answer> {
+                    self.policy.run($doing, || self.client.$part().$call($($name),*)).await
+                }
+            )*
+        }
+    };
+}
+
 retried! {
     "find the collection": collection(name: &CollectionName) -> Collection;
     "list collections": collections() -> Vec<Definition>;
-    "list collections": collections_unless_hidden() -> Vec<Definition>;
-    "list tenants": tenants(name: &CollectionName) -> Vec<TenantState>;
-    "list tenants": states_of(name: &CollectionName, tenants: &[String]) -> Vec<TenantState>;
-    "list tenants":
-        fetch_selected_tenant_states(name: &CollectionName, tenants: &BTreeSet<String>) -> Vec<TenantState>;
-    "count objects": count(name: &CollectionName, tenant: &Tenant) -> u64;
-    "count objects": count_in(name: &CollectionName, tenants: &[Tenant]) -> u64;
-    "count objects": counts_of(name: &CollectionName, tenants: &[Tenant]) -> Vec<u64>;
     "find an object": created(name: &CollectionName, key: &Key) -> Option<i64>;
-    "list aliases": aliases(name: &CollectionName) -> Vec<String>;
-    "find the alias": alias_target(alias: &CollectionName) -> Option<CollectionName>;
-    "check the shards": shard_states(name: &CollectionName) -> Vec<ShardState>;
-    "list shards": is_indexing(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> bool;
-    "ask for the state of the indexes":
-        shard_index_states(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
-    "ask for the state of the indexes":
-        shard_index_states_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
     "check the replicas":
         why_reads_are_unverifiable(name: &CollectionName, blocks_writes: bool) -> Option<String>;
     "ask for the version": meta() -> Meta;
     "read the server's time": server_time() -> Option<i64>;
-    "check the permissions of the key": sees_aliases(name: &CollectionName) -> bool;
-    "check the permissions of the key": check_reads_objects(name: &CollectionName) -> ();
-    "check the permissions of the key": check_sees_tenants(name: &CollectionName) -> ();
     "update the collection": update(name: &CollectionName, definition: &serde_json::Value) -> ();
-    "create tenants": create_tenants(name: &CollectionName, tenants: &[TenantState]) -> ();
-    "delete tenants": delete_tenants(name: &CollectionName, tenants: &[String]) -> ();
-    "list aliases": visible_aliases(name: &CollectionName) -> (Vec<String>, Option<String>);
     "find an object": has_object(name: &CollectionName, key: &Key) -> bool;
     "list the nodes": node_addresses() -> BTreeSet<String>;
-    "list the nodes": all_nodes_index_synchronously() -> bool;
-    "list the nodes": cluster_restart_state() -> Option<Uptime>;
     "list the nodes": is_single_node() -> bool;
     "list the nodes": is_in_read_only_mode() -> bool;
     "list the nodes": node_states() -> Vec<(String, String)>;
-    "list aliases": may_have_alias(name: &CollectionName) -> bool;
     "add a reference": add_property(name: &CollectionName, property: &serde_json::Value) -> bool;
-    "list objects": first_keys(name: &CollectionName, tenant: &Tenant, limit: u32) -> Vec<Key>;
-    "delete an object": delete_on_all_replicas(name: &CollectionName, key: &Key) -> ();
-    "check the permissions of the key": may_hide_collections() -> bool;
-    "check the permissions of the key":
+}
+
+retried_in_parts! {
+    "read roles and users": access().rules as
+        access_rules() -> AccessRules;
+    "read roles and users": access().has_database_users as
+        has_database_users() -> bool;
+    "list roles": access().rules_of_roles as
+        access_rules_of_roles() -> AccessRules;
+    "create a user": access().deactivate_user as
+        deactivate_user(name: &str) -> ();
+    "list aliases": aliases().of as
+        aliases(name: &CollectionName) -> Vec<String>;
+    "find the alias": aliases().target_of as
+        alias_target(alias: &CollectionName) -> Option<CollectionName>;
+    "list aliases": aliases().visible_of as
+        visible_aliases(name: &CollectionName) -> (Vec<String>, Option<String>);
+    "list aliases": aliases().may_lead_to as
+        may_have_alias(name: &CollectionName) -> bool;
+    "count objects": counts().of as
+        count(name: &CollectionName, tenant: &Tenant) -> u64;
+    "count objects": counts().total_of as
+        count_in(name: &CollectionName, tenants: &[Tenant]) -> u64;
+    "count objects": counts().of_tenants as
+        counts_of(name: &CollectionName, tenants: &[Tenant]) -> Vec<u64>;
+    "ask for the state of the indexes": indexes().shard_index_states as
+        shard_index_states(name: &CollectionName) -> Option<Vec<ShardIndexes>>;
+    "ask for the state of the indexes": indexes().shard_index_states_of as
+        shard_index_states_of(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> Option<Vec<ShardIndexes>>;
+    "list the nodes": indexes().cluster_restart_state as
+        cluster_restart_state() -> Option<Uptime>;
+    "list objects": indexes().first_keys as
+        first_keys(name: &CollectionName, tenant: &Tenant, limit: u32) -> Vec<Key>;
+    "delete an object": indexes().delete_on_all_replicas as
+        delete_on_all_replicas(name: &CollectionName, key: &Key) -> ();
+    "list collections": permissions().collections_unless_hidden as
+        collections_unless_hidden() -> Vec<Definition>;
+    "check the permissions of the key": permissions().sees_aliases as
+        sees_aliases(name: &CollectionName) -> bool;
+    "check the permissions of the key": permissions().check_reads_objects as
+        check_reads_objects(name: &CollectionName) -> ();
+    "check the permissions of the key": permissions().check_sees_tenants as
+        check_sees_tenants(name: &CollectionName) -> ();
+    "check the permissions of the key": permissions().may_hide_collections as
+        may_hide_collections() -> bool;
+    "check the permissions of the key": permissions().actions_denied_to_key as
         actions_denied_to_key(name: &str, actions: &[&'static str]) -> Vec<&'static str>;
-    "read roles and users": access_rules() -> AccessRules;
-    "read roles and users": has_database_users() -> bool;
-    "list roles": access_rules_of_roles() -> AccessRules;
-    "create a user": deactivate_user(name: &str) -> ();
+    "check the shards": shards().states as
+        shard_states(name: &CollectionName) -> Vec<ShardState>;
+    "list shards": shards().is_indexing as
+        is_indexing(name: &CollectionName, tenants: &BTreeSet<Tenant>) -> bool;
+    "list the nodes": shards().all_nodes_index_synchronously as
+        all_nodes_index_synchronously() -> bool;
+    "list tenants": tenants().list as
+        tenants(name: &CollectionName) -> Vec<TenantState>;
+    "list tenants": tenants().states_of as
+        states_of(name: &CollectionName, tenants: &[String]) -> Vec<TenantState>;
+    "list tenants": tenants().fetch_selected_states as
+        fetch_selected_tenant_states(name: &CollectionName, tenants: &BTreeSet<String>) -> Vec<TenantState>;
+    "create tenants": tenants().create as
+        create_tenants(name: &CollectionName, tenants: &[TenantState]) -> ();
+    "delete tenants": tenants().delete as
+        delete_tenants(name: &CollectionName, tenants: &[String]) -> ();
 }

@@ -37,11 +37,14 @@ impl ReadyForSwitch {
             stop.check()?;
         }
         self.is_sent.store(true, Ordering::Relaxed);
-        #[allow(clippy::disallowed_methods, reason = "`self` is the proof")]
-        let sent = client.point_alias(alias, name).await;
+        #[expect(clippy::disallowed_methods, reason = "`self` is the proof")]
+        let sent = client.aliases().point(alias, name).await;
         if let Err(error) = sent {
             // The server may have switched the alias, and only its reply was lost.
-            let found = client.alias_target(&CollectionName::parse(alias)?).await;
+            let found = client
+                .aliases()
+                .target_of(&CollectionName::parse(alias)?)
+                .await;
             if !found.is_ok_and(|it| it.as_ref() == Some(name)) {
                 return Err(error);
             }

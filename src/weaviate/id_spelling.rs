@@ -15,11 +15,9 @@ use tokio::sync::OnceCell;
 use crate::error::{Error, Result};
 use crate::model::{CollectionName, IdSpelling, Key, ObjectId, Tenant};
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::client::Client;
+use crate::weaviate::client::id_spellings::{RecordIdSpelling, SharedIdSpelling, SpellingProbe};
 use crate::weaviate::grpc::Method;
-use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::id_spellings::{
-    RecordIdSpelling, SharedIdSpelling, SpellingProbe,
-};
 use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_filter};
 
 /// The number of ids that must share a spelling.
@@ -118,7 +116,7 @@ impl Client {
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
-        let found = match self.first_keys(name, tenant, PROBED_IDS).await {
+        let found = match self.indexes().first_keys(name, tenant, PROBED_IDS).await {
             Ok(first) if first.is_empty() => Ok(false),
             Ok(first) => self.finds_all(name, &first, IdSpelling::Usual).await,
             Err(error) => Err(error),
@@ -146,7 +144,7 @@ impl Client {
         }
 
         // The page may be short, or begin anywhere.
-        let first = self.first_keys(name, tenant, PROBED_IDS).await?;
+        let first = self.indexes().first_keys(name, tenant, PROBED_IDS).await?;
         for spelling in IdSpelling::ALL {
             if self.finds_all(name, &first, spelling).await? {
                 return Ok(spelling);
@@ -202,7 +200,7 @@ impl Client {
         let reply: Value = self.parse("find objects", &reply)?;
 
         let Some(hits) = reply["data"]["Get"][name.as_str()].as_array() else {
-            return Err(self.refusal_error("GraphQL does not filter by ids"));
+            return Err(self.http.refusal_error("GraphQL does not filter by ids"));
         };
         let id_of = |hit: &Value| ObjectId::parse(hit["_additional"]["id"].as_str()?).ok();
         Ok(hits.iter().filter_map(id_of).collect())

@@ -5,11 +5,13 @@
 //! or the verb retries. Comments about the server's behaviour name the version on which it was observed (1.40.0-dev unless
 //! stated otherwise).
 //!
-//! The transport, `http` and `grpc`, imports nothing from `api` or `checks`.
+//! The transport, `http` and `grpc`, imports nothing from `client`, `api` or `checks`, so it cannot call a check.
+//! `client/parts.rs` lists the parts of the client.
 
 mod api;
 mod capabilities;
 mod checks;
+mod client;
 mod delete;
 #[cfg(test)]
 mod fuzz_tests;
@@ -46,16 +48,17 @@ pub use api::schema_comparison::{SettingDifference, definition_holds, definition
 pub use api::shards::{ShardState, ShardStatus, reports_refused_batches};
 pub(crate) use capabilities::{Capability, NEWEST_TESTED};
 pub(crate) use checks::mode::is_read_only_mode_error;
+pub use client::Client;
+pub(crate) use client::PreWriteCheck;
+pub(crate) use client::id_spellings::SharedIdSpelling;
 pub use delete::eraser::{CollectionEraser, is_closed};
 pub use delete::ids::IdSource;
 pub use grpc::Method as GrpcMethod;
 pub(crate) use hints::{CHECK_GRPC_URL_HINT, KEY_HINT, PASS_GRPC_URL_HINT, TOKEN_FILE_HINT};
-pub(crate) use http::client::PreWriteCheck;
-pub(crate) use http::client::id_spellings::SharedIdSpelling;
-pub(crate) use http::client::server_facts::SharedServerState;
-pub use http::client::{Client, Role};
+pub use http::Role;
 pub use http::connection::{Connection, Transport};
 pub use http::secret::{usable_header_value, usable_key};
+pub(crate) use http::shared::SharedServerState;
 pub(crate) use index::doubts::Doubts;
 pub(crate) use index::flush::FlushIds;
 pub(crate) use index::kinds::{CollectionIndexSettings, Index, VectorIndex};

@@ -4,7 +4,7 @@ use super::grpc::{GrpcClient, status_from_proxy_reply};
 use crate::error::{Error, Reaction};
 use crate::model::{Key, ObjectId};
 use crate::weaviate::Role;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::Connection;
 use crate::weaviate::wire::protobuf::WriteProtobufFields;
 use crate::weaviate::write::outcomes::{
@@ -80,14 +80,18 @@ fn the_table_of_retries_says_what_the_code_does() {
         let client = Client::new(&connection, Role::Target).unwrap();
         let (first, rest) = answer.split_once(' ').unwrap_or((answer, ""));
         let found = match *place {
-            "REST" => reaction_label(&client.error_for_reply_text(first.parse().unwrap(), rest)),
+            "REST" => reaction_label(
+                &client
+                    .http
+                    .error_for_reply_text(first.parse().unwrap(), rest),
+            ),
             "gRPC" => {
                 let status = tonic::Status::new(grpc_code_from_name(first), rest);
-                reaction_label(&client.grpc_status_to_error(&grpc, &status))
+                reaction_label(&client.http.grpc_status_to_error(&grpc, &status))
             }
             "gRPC proxy" => {
                 let status = status_from_proxy_reply(first.parse().unwrap());
-                reaction_label(&client.grpc_status_to_error(&grpc, &status))
+                reaction_label(&client.http.grpc_status_to_error(&grpc, &status))
             }
             "object" => reaction_to_object_error(answer),
             other => panic!("no such place: {other}"),
@@ -111,7 +115,7 @@ fn every_status_that_is_retried_is_in_the_table() {
     let rows = retry_table_rows();
     for status in 300..=599u16 {
         let client = Client::new(&connection, Role::Target).unwrap();
-        let found = reaction_label(&client.error_for_reply_text(status, ""));
+        let found = reaction_label(&client.http.error_for_reply_text(status, ""));
         let is_listed = rows
             .iter()
             .any(|row| row[0] == "REST" && row[1].starts_with(&status.to_string()));

@@ -197,7 +197,8 @@ async fn a_clear_leaves_the_same_definition_and_no_object_by_both_methods() {
 
         assert_eq!(
             client()
-                .count(&name("ElysiactlLiveThree"), &Tenant::NONE)
+                .counts()
+                .of(&name("ElysiactlLiveThree"), &Tenant::NONE)
                 .await
                 .unwrap(),
             0

@@ -325,12 +325,18 @@ impl<'a> Transfer<'a> {
         let doing = &format!("add {item}");
         match (item, keys) {
             (AccessItem::Role(name, all), _) => {
-                policy.run(doing, || client.create_role(name, all)).await
+                policy
+                    .run(doing, || client.access().create_role(name, all))
+                    .await
             }
             (AccessItem::Permission(role, it), _) => {
-                policy.run(doing, || client.add_permission(role, it)).await
+                policy
+                    .run(doing, || client.access().add_permission(role, it))
+                    .await
             }
-            (AccessItem::Assignment(it), _) => policy.run(doing, || client.assign_role(it)).await,
+            (AccessItem::Assignment(it), _) => {
+                policy.run(doing, || client.access().assign_role(it)).await
+            }
             (AccessItem::User(name, user), Some(keys)) => {
                 self.create_user_and_store_key(name, *user, keys).await
             }
@@ -351,10 +357,12 @@ impl<'a> Transfer<'a> {
         keys.store_key(name, None)?;
         let mut tries = policy.tries(doing);
         let key = loop {
-            let error = match client.create_user(name, user.expires_at).await {
+            let error = match client.access().create_user(name, user.expires_at).await {
                 Ok(Some(key)) => break key,
                 Ok(None) if may_be_ours => {
-                    break policy.run(doing, || client.rotate_key(name)).await?;
+                    break policy
+                        .run(doing, || client.access().rotate_key(name))
+                        .await?;
                 }
                 Ok(None) => Error::new(Kind::TargetRefused, "another user has this name"),
                 Err(error) => error,
@@ -367,7 +375,9 @@ impl<'a> Transfer<'a> {
         };
         // An earlier attempt, or an older node of a cluster, may have created the user without the expiry.
         if user.expires_at.is_some() {
-            let created = policy.run(doing, || client.database_user(name)).await?;
+            let created = policy
+                .run(doing, || client.access().database_user(name))
+                .await?;
             if created.expires_at != user.expires_at {
                 let message = "the server has not stored the expiry, so the key is discarded";
                 return Err(Error::new(Kind::TargetRefused, message));

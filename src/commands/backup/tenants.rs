@@ -294,7 +294,8 @@ impl Backup<'_> {
         };
         Ok(self
             .client
-            .tenants(name)
+            .tenants()
+            .list(name)
             .await?
             .into_iter()
             .map(state)

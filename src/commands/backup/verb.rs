@@ -70,7 +70,7 @@ impl Verb for Backup<'_> {
                     // The objects are counted again, because applications may have written until the block began.
                     let active: Vec<Tenant> = self.seen.active_tenants().cloned().collect();
                     let name = &self.request.collection;
-                    created.counted = self.client.count_in(name, &active).await?;
+                    created.counted = self.client.counts().total_of(name, &active).await?;
                 }
                 facts.set_created_archive(created);
             }

@@ -240,7 +240,7 @@ impl<'a> Scan<'a> {
             .while_queue_moves()
             .await?;
 
-        let sizes = Box::pin(client.tenant_sizes_if_remote(name, window)).await;
+        let sizes = Box::pin(client.counts().tenant_sizes_if_remote(name, window)).await;
         let source = self
             .check
             .live

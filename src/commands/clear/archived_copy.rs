@@ -95,7 +95,7 @@ impl ArchivedCopy {
         let source = ActivatingSource::new(source, &self.live, folder, &all, &to_activate);
 
         if client.checks_replicas(name) && folder.obligations()?.iter().any(is_write_block) {
-            let shards = client.shard_states(name).await?;
+            let shards = client.shards().states(name).await?;
             if !shards.iter().any(|shard| shard.status.accepts_writes()) {
                 client.note_writes_blocked(name);
             }

@@ -87,7 +87,7 @@ impl Recreation {
         };
         let tenants: Vec<TenantState> = kept.tenants.iter().map(inactive).collect();
         for some in tenants.chunks(1_000) {
-            self.client.create_tenants(&wanted.name()?, some).await?;
+            self.client.tenants().create(&wanted.name()?, some).await?;
         }
         Ok(())
     }

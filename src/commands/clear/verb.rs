@@ -180,7 +180,7 @@ impl Clear<'_> {
         };
 
         let tenants = self.tenants_for_final_count(facts).await?;
-        let counts = self.client.counts_of(name, &tenants).await?;
+        let counts = self.client.counts().of_tenants(name, &tenants).await?;
         let all = counts.iter().sum();
         let mut left = ObjectsLeft {
             all,
@@ -356,7 +356,7 @@ impl Clear<'_> {
         )
         .await?;
         let named: Vec<Tenant> = tenants.iter().map(|name| Tenant::named(name)).collect();
-        let count = self.client.count_in(name, &named).await?;
+        let count = self.client.counts().total_of(name, &named).await?;
         temporary_activation::undo_tenant_activations(&self.folder, &self.client, name, tenants)
             .await?;
         Ok(count)
@@ -381,7 +381,7 @@ impl Clear<'_> {
                 return Ok(BTreeMap::new());
             }
             let activated = Vec::from_iter(self.to_activate.iter().cloned());
-            let counts = self.client.counts_of(name, &activated).await?;
+            let counts = self.client.counts().of_tenants(name, &activated).await?;
             Ok::<_, Error>(BTreeMap::from_iter(activated.into_iter().zip(counts)))
         };
         self.activated.get_or_try_init(activate).await?;
@@ -480,7 +480,8 @@ impl Clear<'_> {
             return Ok(self.tenants_to_clear());
         }
         self.client
-            .tenants(&self.request.collection)
+            .tenants()
+            .list(&self.request.collection)
             .await
             .map(|tenants| definition::active_tenants_among(&tenants))
     }

@@ -86,7 +86,7 @@ async fn aliases_unless_refused(
     client: &Client,
 ) -> Result<Option<BTreeMap<String, String>>> {
     let list = || async move {
-        match client.all_aliases().await {
+        match client.aliases().all().await {
             Err(error) if !error.is_transient() => Ok(None),
             all => all.map(Some),
         }

@@ -466,7 +466,8 @@ impl CollectionCopy<'_> {
     pub async fn create_aliases_and_count_expired(&self, facts: &MemberFacts) -> Result<Settled> {
         let (aliases, unlisted) = if self.request.name == self.request.collection {
             self.source
-                .visible_aliases(&self.request.collection)
+                .aliases()
+                .visible_of(&self.request.collection)
                 .await?
         } else {
             // A copy under another name gets no aliases, because they belong to the collection with the old name.

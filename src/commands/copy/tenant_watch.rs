@@ -70,7 +70,7 @@ impl TenantWatch {
     /// Lists the tenants of the source, and ends the rest of those that are no longer inactive. Does not retry.
     pub async fn look(&self, source: &Client, name: &CollectionName) -> Result<Vec<TenantState>> {
         let asked = Instant::now();
-        let listed = source.list_all_tenants(name).await?;
+        let listed = source.tenants().list_all(name).await?;
         self.note_listing(&listed, asked);
         Ok(listed)
     }

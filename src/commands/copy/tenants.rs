@@ -126,7 +126,10 @@ impl CollectionCopy<'_> {
         if active.is_empty() {
             return Ok(false);
         }
-        let counts = self.source.counts_of(&self.request.collection, &active);
+        let counts = self
+            .source
+            .counts()
+            .of_tenants(&self.request.collection, &active);
         Ok(counts.await?.iter().any(|it| *it > 0))
     }
 

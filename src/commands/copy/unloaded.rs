@@ -135,7 +135,7 @@ async fn probe_for_unloaded_error(
 ) -> Option<Error> {
     let mut chosen = None;
     if !request.tenants.is_empty() {
-        let mut all = client.tenants(name).await.ok()?;
+        let mut all = client.tenants().list(name).await.ok()?;
         all.retain(|it| it.status == TenantStatus::Hot && request.selects_tenant(&it.name));
         chosen = Some(Vec::from_iter(all.iter().map(|it| Tenant::named(&it.name))));
     }

@@ -82,7 +82,7 @@ impl Group {
             let selection =
                 selection::build_archive_selection(request, &part.archive, &fitted.definition)?;
             if let Some(tenants) = &selection.tenants {
-                client.focus_on_tenants(&part.name, tenants);
+                client.tenants().focus_on(&part.name, tenants);
             }
             let mut rules = request.rules_for_writing_target(&part.archive);
             rules.words.offers_replace = matches!(there, Collection::Found(_))

@@ -253,7 +253,8 @@ impl CollectionRestore<'_> {
         let tenants = Vec::from_iter(names.iter().map(|it| Tenant::named(it)));
         self.target
             .client
-            .counts_of(&self.target.name, &tenants)
+            .counts()
+            .of_tenants(&self.target.name, &tenants)
             .await
     }
 }

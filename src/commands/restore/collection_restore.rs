@@ -284,7 +284,7 @@ impl CollectionRestore<'_> {
         }
         if !uncounted.is_empty() {
             // A deleted tenant is a loss; an inactive one may be complete.
-            let tenants = target.client.tenants(&target.name).await?;
+            let tenants = target.client.tenants().list(&target.name).await?;
             let existing: BTreeSet<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
             uncounted.retain(|tenant| existing.contains(tenant.as_str()));
         }

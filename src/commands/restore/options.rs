@@ -73,7 +73,7 @@ impl RestoreOptions {
         if self.skip_data || !self.tenants.is_empty() {
             return Ok(());
         }
-        client.check_reads_objects(name).await
+        client.permissions().check_reads_objects(name).await
     }
 
     /// True if vectors are restored: neither this restore nor the backup has left them out.

@@ -277,6 +277,7 @@ impl IndexStageJob for RestoredObjects<'_> {
                             member
                                 .target
                                 .client
+                                .indexes()
                                 .delete_on_all_replicas(&member.target.name, &it.key)
                                 .await?;
                         }

@@ -117,7 +117,8 @@ impl CollectionRestore<'_> {
         // Counting the tenants waits until they are loaded.
         target
             .client
-            .counts_of(&target.name, &Vec::from_iter(due))
+            .counts()
+            .of_tenants(&target.name, &Vec::from_iter(due))
             .await
             .map(drop)
     }

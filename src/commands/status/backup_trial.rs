@@ -77,7 +77,7 @@ impl BackupTrial {
         let reached = client.reach_grpc(None).await;
         match (
             client.transport(),
-            client.require_grpc_address().and(reached),
+            client.grpc_check().require_address().and(reached),
         ) {
             (Transport::Rest, _) => self.findings.push(Finding::good_news("grpc", "not used")),
             (_, Ok(())) => self.findings.push(Finding::good_news("grpc", "reached")),
@@ -152,7 +152,7 @@ pub(super) fn unusable_grpc_finding(client: &Client, error: &Error) -> Finding {
     if client.transport() == Transport::Grpc {
         return Finding::problem_from_error("grpc", error, &remedy);
     }
-    let unknown = client.require_grpc_address().err();
+    let unknown = client.grpc_check().require_address().err();
     Finding {
         remedy: Some(
             unknown
@@ -170,7 +170,7 @@ pub(super) fn unusable_grpc_finding(client: &Client, error: &Error) -> Finding {
 /// Checks that the API key has the permissions to back up every collection that it can see. Returns the message for the
 /// finding, or an error that names the permissions that are missing on the first such collection.
 async fn check_backup_permissions(client: &Client) -> Result<String> {
-    let all = client.collections_unless_hidden().await?;
+    let all = client.permissions().collections_unless_hidden().await?;
     for definition in &all {
         let name = definition.name()?;
         let mut actions = vec!["read_data"];
@@ -178,9 +178,10 @@ async fn check_backup_permissions(client: &Client) -> Result<String> {
             actions.extend(["read_tenants", "update_tenants"]);
         }
         let mut lacking = client
+            .permissions()
             .actions_denied_to_key(name.as_str(), &actions)
             .await?;
-        if !client.sees_aliases(&name).await? {
+        if !client.permissions().sees_aliases(&name).await? {
             lacking.push("read_aliases");
         }
         if !lacking.is_empty() {
@@ -192,10 +193,10 @@ async fn check_backup_permissions(client: &Client) -> Result<String> {
         }
     }
     if let Some(first) = all.first() {
-        client.aliases(&first.name()?).await?;
+        client.aliases().of(&first.name()?).await?;
     }
     let mut message = format!("enough for {}", counted(all.len() as u64, "collection"));
-    if client.may_hide_collections().await? {
+    if client.permissions().may_hide_collections().await? {
         message += "; the key may not see others, which are left out";
     }
     Ok(message)
@@ -206,7 +207,7 @@ async fn count_inactive_tenants(client: &Client) -> Result<u64> {
     let mut inactive = 0;
     for definition in client.collections().await? {
         if definition.has_tenants()? {
-            let tenants = client.tenants(&definition.name()?).await?;
+            let tenants = client.tenants().list(&definition.name()?).await?;
             inactive += tenants
                 .iter()
                 .filter(|it| it.status == TenantStatus::Cold)

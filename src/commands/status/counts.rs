@@ -43,7 +43,7 @@ pub(super) async fn compare_count_with_archive(
 ) -> Result<LiveCount> {
     let point = stock.holdings.point_size(place);
     let Some(tenants) = tenants else {
-        let objects = client.count(name, &Tenant::NONE).await?;
+        let objects = client.counts().of(name, &Tenant::NONE).await?;
         return Ok(LiveCount {
             objects: Some(objects),
             halving: point.halving(&PointSize::exactly(objects)),
@@ -86,7 +86,7 @@ async fn count_active_tenants(
     let active = Vec::from_iter(active.map(|(tenant, _)| Tenant::named(tenant)));
     let mut all = BTreeMap::new();
     for some in active.chunks(TENANTS_AT_ONCE) {
-        let counts = client.counts_of(name, some).await?;
+        let counts = client.counts().of_tenants(name, some).await?;
         let hashes = some.iter().map(|it| TenantHash::from_name(it.as_str()));
         all.extend(hashes.zip(counts));
     }

@@ -144,7 +144,7 @@ pub(crate) async fn collect_status_findings(
     );
 
     let mut all = vec![server::server_health_finding(&client, &server)];
-    let unknown = client.require_grpc_address().err();
+    let unknown = client.grpc_check().require_address().err();
     all.extend(unknown.map(|it| backup_trial::unusable_grpc_finding(&client, &it)));
 
     let overview = overview.and_then(|found| {

@@ -190,7 +190,7 @@ impl ServerState {
     /// Reads all aliases of the server into `aliases`. If the API key may not list them, looks up each of `names` that
     /// is no collection. The backup of an alias that cannot be read does not count as a backup of its collection.
     pub async fn read_aliases(&mut self, client: &Client, names: Vec<&str>) {
-        if let Ok(all) = client.all_aliases().await {
+        if let Ok(all) = client.aliases().all().await {
             self.aliases = all;
             self.are_aliases_listed = true;
             return;
@@ -199,7 +199,7 @@ impl ServerState {
             .into_iter()
             .filter(|it| !self.collections.contains(*it));
         for name in Vec::from_iter(unknown.flat_map(CollectionName::parse)) {
-            match client.alias_target(&name).await {
+            match client.aliases().target_of(&name).await {
                 Ok(target) => self
                     .aliases
                     .extend(target.map(|it| (name.to_string(), it.to_string()))),
@@ -275,7 +275,7 @@ impl ServerState {
         if !schema.map_or(Ok(false), Definition::has_tenants)? {
             return Ok(None);
         }
-        let all = client.tenants(name).await?.into_iter();
+        let all = client.tenants().list(name).await?.into_iter();
         Ok(Some(all.map(|it| (it.name, it.status)).collect()))
     }
 
@@ -287,7 +287,7 @@ impl ServerState {
                 return false;
             };
             let is_empty = match self.read_tenant_states(client, &name).await {
-                Ok(None) => matches!(client.count(&name, &Tenant::NONE).await, Ok(0)),
+                Ok(None) => matches!(client.counts().of(&name, &Tenant::NONE).await, Ok(0)),
                 tenants => matches!(tenants, Ok(Some(all)) if all.is_empty()),
             };
             if !is_empty {

@@ -40,7 +40,7 @@ pub(crate) async fn compare_age_with_job(
         Collection::Found(found) if is_at_job_address(&state, client) && found.has_tenants()? => {}
         _ => return Ok(CollectionAge::Unknown),
     }
-    let tenants = client.tenants(name).await?;
+    let tenants = client.tenants().list(name).await?;
     let with = |status| {
         let some = tenants.iter().filter(|it| it.status == status);
         Vec::from_iter(some.map(|it| it.name.clone()))

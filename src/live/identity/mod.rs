@@ -245,7 +245,7 @@ async fn has_recorded_schema_and_tenants(
         return Ok(false);
     }
     let tenants = if found.has_tenants()? {
-        client.list_all_tenants(name).await?
+        client.tenants().list_all(name).await?
     } else {
         Vec::new()
     };

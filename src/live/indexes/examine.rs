@@ -136,7 +136,7 @@ impl IndexCheck<'_> {
         let mut stored = self.stored_object_reader_in_turn(unconfirmed).await;
         while let Some(objects) = stored.next().await? {
             let mut misses = BTreeSet::new();
-            for node in self.live.client.replica_search_clients(&self.live.name) {
+            for node in self.search_clients() {
                 misses.extend(self.find_misses_on_node(node, &objects, expires).await?);
             }
             found.misses.extend(misses);
@@ -189,7 +189,7 @@ impl IndexCheck<'_> {
         let mut misses = BTreeSet::new();
         let mut stored = self.new_stored_object_reader(keys.iter().cloned().collect());
         while let Some(objects) = stored.next().await? {
-            for node in self.live.client.replica_search_clients(&self.live.name) {
+            for node in self.search_clients() {
                 let found = Box::pin(self.find_misses_on_node(node, &objects, expires)).await?;
                 misses.extend(found.into_iter().map(|it| (it.key, it.index)));
             }
@@ -224,7 +224,7 @@ impl IndexCheck<'_> {
             probes.push((Index::Ids, Embedding::default()));
         }
         let mut open = BTreeSet::new();
-        for node in self.live.client.replica_search_clients(&self.live.name) {
+        for node in self.search_clients() {
             for (index, probe) in &probes {
                 open.extend(
                     self.keys_missed_by_id_filter(node, index, probe, page.to_vec())
@@ -356,7 +356,7 @@ impl IndexCheck<'_> {
         let mut stored = self.stored_object_reader_in_turn(keys).await;
         let mut misses = BTreeSet::new();
         while let Some(objects) = stored.next().await? {
-            for node in self.live.client.replica_search_clients(&self.live.name) {
+            for node in self.search_clients() {
                 for index in graphs {
                     let keys = self
                         .keys_missed_by_own_vector(node, index, &objects, false)

@@ -30,7 +30,8 @@ impl IndexCheck<'_> {
         let is_flushed = self
             .live
             .client
-            .flush_index_logs(&self.live.name, tenant, shards, &known.unwrap_or_default())
+            .indexes()
+            .flush_logs(&self.live.name, tenant, shards, &known.unwrap_or_default())
             .await?;
         // A repair can bring the objects back into the index of ids, so only the last flush counts.
         let mut unflushed = self.unflushed.lock();

@@ -159,7 +159,7 @@ impl IndexCheck<'_> {
             let Some(probe) = self.last_search_vector(&key.tenant, &index) else {
                 continue;
             };
-            for node in self.live.client.replica_search_clients(&self.live.name) {
+            for node in self.search_clients() {
                 match self.ids_reached(node, key, &index, &probe).await? {
                     Some(ids) if ids.len() >= self.large_graph_size() => {
                         reached.has_large = true;

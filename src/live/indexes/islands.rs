@@ -111,7 +111,7 @@ impl IndexCheck<'_> {
                 .vectors_to_start_from(starts.cloned().collect())
                 .await?
             {
-                for node in self.live.client.replica_search_clients(&self.live.name) {
+                for node in self.search_clients() {
                     let mut reached = Vec::new();
                     for vector in &vectors {
                         reached.extend(self.ids_reached(node, &keys[0], &index, vector).await?);

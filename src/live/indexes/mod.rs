@@ -347,7 +347,16 @@ impl<'a> IndexCheck<'a> {
     /// True if the collection has more replicas than the check has node addresses. The index of a replica may then lack
     /// objects without any search of this check showing it.
     pub fn has_unchecked_replicas(&self) -> bool {
-        self.live.client.has_unsearchable_replicas(&self.live.name)
+        self.live
+            .client
+            .indexes()
+            .has_unsearchable_replicas(&self.live.name)
+    }
+
+    /// The clients through which each search is sent, so that it reaches as many replicas as possible.
+    fn search_clients(&self) -> Vec<&Client> {
+        let indexes = self.live.client.indexes();
+        indexes.replica_search_clients(&self.live.name)
     }
 
     /// Adds a sentence for the user about something that the index check could not verify.

@@ -45,7 +45,7 @@ impl IndexCheck<'_> {
     /// collection with many tenants, where each request for the queue lengths would make it walk all tenants. For any
     /// other collection the result is false.
     pub async fn server_confirms_no_queue(&self) -> Result<bool> {
-        if !self.live.client.has_many_tenants(&self.live.name) {
+        if !self.live.client.tenants().are_many(&self.live.name) {
             return Ok(false);
         }
         self.indexes_synchronously().await

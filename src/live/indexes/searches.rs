@@ -167,7 +167,8 @@ impl IndexCheck<'_> {
             let error = match Box::pin(
                 self.live
                     .client
-                    .search_index_at_node(node, IndexQuery { limit, ..query }),
+                    .indexes()
+                    .search_at_node(node, IndexQuery { limit, ..query }),
             )
             .await
             {

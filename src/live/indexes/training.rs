@@ -220,13 +220,14 @@ impl CompressionTrainer {
         let names = only.map(|it| BTreeSet::from_iter(it.iter().map(Tenant::to_string)));
         let shown = shards.map(|all| BTreeSet::from_iter(all.iter().map(|it| it.name.clone())));
         let list = async || match (&names, &shown) {
-            (Some(names), _) => client.fetch_selected_tenant_states(name, names).await,
+            (Some(names), _) => client.tenants().fetch_selected_states(name, names).await,
             (None, Some(shown)) => {
                 client
-                    .states_of_possibly_active_tenants(name, shown.clone())
+                    .tenants()
+                    .states_of_possibly_active(name, shown.clone())
                     .await
             }
-            (None, None) => client.list_all_tenants(name).await,
+            (None, None) => client.tenants().list_all(name).await,
         };
         let states = self.live.policy.run("list tenants", list).await?;
         Ok(BTreeSet::from_iter(active_tenants_among(&states)))
@@ -408,7 +409,7 @@ impl CompressionTrainer {
             let shards = self.live.server_handle().shard_index_states(name).await?;
             let is_busy = match &shards {
                 Some(shards) => shards.iter().any(ShardIndexes::is_read_only),
-                None => (client.read_only_shards(name).await).is_ok_and(|it| !it.is_empty()),
+                None => (client.shards().read_only(name).await).is_ok_and(|it| !it.is_empty()),
             };
             if !is_busy {
                 return Ok(self.trained_tenants(shards.as_deref()));

@@ -43,7 +43,7 @@ impl IndexCheck<'_> {
                 continue;
             };
             for (index, vectors) in self.vectors_to_start_from(starts).await? {
-                for node in self.live.client.replica_search_clients(&self.live.name) {
+                for node in self.search_clients() {
                     let ids = self
                         .find_traps_in_graph(node, &first, &index, &vectors)
                         .await?;

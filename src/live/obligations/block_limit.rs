@@ -100,7 +100,8 @@ impl BlockLimit {
         let began = Instant::now();
         let has_time = || began.elapsed() < self.left();
         client
-            .set_shard_statuses_while(name, shards, true, &has_time)
+            .shards()
+            .set_statuses_while(name, shards, true, &has_time)
             .await?;
         *self.blocking_time.lock() += began.elapsed();
         Ok(())

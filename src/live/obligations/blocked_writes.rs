@@ -120,14 +120,22 @@ impl WriteBlock<'_> {
     async fn set_read_only(&self, shards: &[String], limit: Option<&BlockLimit>) -> Result<()> {
         match limit {
             Some(limit) => limit.block_shards(self.client, self.name, shards).await,
-            None => self.client.set_shards(self.name, shards, true).await,
+            None => {
+                self.client
+                    .shards()
+                    .set_statuses(self.name, shards, true)
+                    .await
+            }
         }
     }
 
     /// Lets the shards of those `tenants` accept writes that have this `status`.
     async fn set_ready_if(&self, tenants: &[String], status: TenantStatus) -> Result<()> {
         let found = fetch_tenants_with_status(self.client, self.name, tenants, status).await?;
-        self.client.set_shards(self.name, &found, false).await
+        self.client
+            .shards()
+            .set_statuses(self.name, &found, false)
+            .await
     }
 
     /// Makes all writable shards read-only and switches off the automatic creation and activation of tenants, in rounds
@@ -242,7 +250,7 @@ impl WriteBlock<'_> {
         let are_replicas_listed = on_nodes.is_some();
         let mut shards = match on_nodes {
             Some(shards) => shards,
-            None => client.shard_states(name).await?,
+            None => client.shards().states(name).await?,
         };
         shards.retain(|shard| shard.status.accepts_writes());
         let mut ready = BTreeSet::from_iter(shards.into_iter().map(|shard| shard.name));
@@ -339,7 +347,7 @@ pub(super) async fn fetch_shard_states(
 ) -> Result<Vec<ShardState>> {
     match erased(shards_of_migration(folder, client, name)).await? {
         Some(shards) => Ok(shards),
-        None => client.shard_states(name).await,
+        None => client.shards().states(name).await,
     }
 }
 
@@ -353,7 +361,7 @@ async fn shards_of_migration(
     if is_migration(folder)?
         && matches!(client.collection(name).await?, Collection::Found(it) if it.has_tenants()?)
     {
-        return client.tenant_shards_on_nodes(name).await;
+        return client.shards().tenant_shards_on_nodes(name).await;
     }
     Ok(None)
 }

@@ -86,7 +86,10 @@ pub(super) async fn unblock_shards_and_restore_settings(
         Some(blocked) if is_migration => blocked,
         _ => read_only_shards_among(folder, client, name, shards).await?,
     };
-    client.set_shards(name, &names(&blocked), false).await?;
+    client
+        .shards()
+        .set_statuses(name, &names(&blocked), false)
+        .await?;
     client.repair_disputed(name).await;
     let is_on = automation(found)?;
     let is_changed = |(flag, value): &(String, bool)| is_on.contains(flag) != *value;

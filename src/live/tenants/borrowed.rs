@@ -72,7 +72,7 @@ pub(crate) async fn still_active(
             .read_unlocked(jobs, &job.job)?
             .unwrap_or_default()
         {
-            let listed = client.tenants(&CollectionName::parse(&name)?).await;
+            let listed = client.tenants().list(&CollectionName::parse(&name)?).await;
             let active = listed.into_iter().flatten().filter(|it| {
                 it.status == TenantStatus::Hot && created.tenants.contains(&Tenant::named(&it.name))
             });

@@ -21,7 +21,7 @@ pub(crate) async fn set_tenant_states(
     name: &CollectionName,
     states: &[TenantState],
 ) -> Result<()> {
-    client.set_tenants(name, states).await
+    client.tenants().set_states(name, states).await
 }
 
 /// Sets the states of tenants like [`set_tenant_states`], when most tenants may have the wanted state already. If the
@@ -33,7 +33,8 @@ pub(crate) async fn set_differing_tenant_states(
     mut states: Vec<TenantState>,
 ) -> Result<()> {
     if states.len() > STATES_SET_UNSEEN {
-        let now: HashSet<TenantState> = client.list_all_tenants(name).await?.into_iter().collect();
+        let now: HashSet<TenantState> =
+            client.tenants().list_all(name).await?.into_iter().collect();
         states.retain(|it| !now.contains(it));
     }
     set_tenant_states(client, name, &states).await

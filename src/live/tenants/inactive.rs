@@ -214,7 +214,7 @@ impl InactiveTenants {
         {
             return Ok(());
         }
-        for existing in self.client.tenants(&self.name).await? {
+        for existing in self.client.tenants().list(&self.name).await? {
             let existing = Tenant::named(&existing.name);
             if !self.is_created_by_job(&existing) {
                 tenants.remove(&existing);
@@ -284,7 +284,8 @@ impl InactiveTenants {
         if self.manages_no_tenants() {
             return Ok(());
         }
-        let active = self.tenants_job_left_active(&self.client.tenants(&self.name).await?)?;
+        let active =
+            self.tenants_job_left_active(&self.client.tenants().list(&self.name).await?)?;
         let active = Vec::from_iter(active.keys().map(Tenant::to_string));
         let now = Timestamp::now().as_millisecond();
         borrowed::record_tenants_as_borrowed(&self.folder, &self.name, &active, now)?;
@@ -314,7 +315,7 @@ impl InactiveTenants {
 
         if activated.is_none() {
             *activated =
-                Some(self.tenants_job_left_active(&self.client.tenants(&self.name).await?)?);
+                Some(self.tenants_job_left_active(&self.client.tenants().list(&self.name).await?)?);
         }
         let activated = activated.get_or_insert_default();
         let uses: Vec<Arc<()>> = wanted
@@ -447,7 +448,7 @@ impl InactiveTenants {
         self.check_identity_if_due().await?;
         self.create_missing_tenants().await?;
         let mut activated = self.activated.lock().await;
-        let listed = self.client.tenants(&self.name).await?;
+        let listed = self.client.tenants().list(&self.name).await?;
         let activated = activated.insert(self.tenants_job_left_active(&listed)?);
         self.deactivate_idle_under_lock(activated, &active_tenants_among(&listed))
             .await?;
@@ -577,7 +578,7 @@ impl InactiveTenants {
             status,
         );
         for some in own.chunks(TENANTS_CREATED_AT_ONCE) {
-            let created = self.client.create_tenants(&self.name, some).await;
+            let created = self.client.tenants().create(&self.name, some).await;
             created.inspect_err(|_| self.invalidate_identity_check())?;
         }
         Ok(())

@@ -36,7 +36,7 @@ pub(crate) async fn find_deleted_tenants(
 ) -> Result<BTreeSet<Tenant>> {
     let names = Vec::from_iter(tenants.iter().filter_map(Tenant::name).map(str::to_owned));
     let mut missing = BTreeSet::from_iter(names.iter().map(|it| Tenant::named(it)));
-    for state in client.states_of(name, &names).await? {
+    for state in client.tenants().states_of(name, &names).await? {
         missing.remove(&Tenant::named(&state.name));
     }
     if missing.is_empty() || matches!(client.collection(name).await?, Collection::Found(_)) {
@@ -82,7 +82,7 @@ pub(crate) async fn fetch_tenants_with_status(
     tenants: &[String],
     status: TenantStatus,
 ) -> Result<Vec<String>> {
-    let states = client.states_of(name, tenants).await?.into_iter();
+    let states = client.tenants().states_of(name, tenants).await?.into_iter();
     Ok(states
         .filter(|it| it.status == status)
         .map(|it| it.name)
@@ -96,7 +96,7 @@ pub(crate) async fn fetch_visible_tenants(
     name: &CollectionName,
 ) -> Result<Vec<TenantState>> {
     let listed = match client.collection(name).await {
-        Ok(Collection::Found(found)) if found.has_tenants()? => client.tenants(name).await,
+        Ok(Collection::Found(found)) if found.has_tenants()? => client.tenants().list(name).await,
         other => other.map(|_| Vec::new()),
     };
     match listed {
@@ -256,7 +256,8 @@ impl TenantStateTracker {
         }
         let names = BTreeSet::from_iter(unlisted.iter().map(Tenant::to_string));
         let listed = client
-            .fetch_selected_tenant_states(name, &names)
+            .tenants()
+            .fetch_selected_states(name, &names)
             .await?
             .into_iter();
         let listed = BTreeMap::from_iter(listed.map(|it| (Tenant::named(&it.name), it.status)));
@@ -375,7 +376,12 @@ impl TenantStateTracker {
     /// Counts the objects in those of `tenants` that were last seen active, without a repeat after a refusal.
     async fn count_objects_without_retry(&self, tenants: &[Tenant]) -> Result<Vec<(Tenant, u64)>> {
         let active = Vec::from_iter(tenants.iter().filter(|it| self.is_active(it)).cloned());
-        let counts = self.live.client.counts_of(&self.live.name, &active).await?;
+        let counts = self
+            .live
+            .client
+            .counts()
+            .of_tenants(&self.live.name, &active)
+            .await?;
         Ok(active.into_iter().zip(counts).collect())
     }
 }

@@ -76,7 +76,7 @@ async fn activate_recording_time_and_counts(
     name: &CollectionName,
     tenants: &[String],
 ) -> Result<BTreeMap<Tenant, u64>> {
-    client.wait_for_activation_turn().await;
+    client.tenants().wait_for_activation_turn().await;
     // The time is taken first: an application may activate a tenant and write to it between our request for its state
     // and our own activation.
     let time = Timestamp::now().as_millisecond();
@@ -86,7 +86,8 @@ async fn activate_recording_time_and_counts(
         // activation.
         let others = Vec::from_iter(tenants.iter().filter(|it| !inactive.contains(it)));
         let states = client
-            .tenant_states_over_rest(name, &others)
+            .tenants()
+            .states_over_rest(name, &others)
             .await?
             .into_iter();
         inactive.extend(

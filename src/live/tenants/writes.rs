@@ -98,7 +98,11 @@ pub(super) async fn object_counts_or_empty(
     tenants: &[String],
 ) -> Vec<u64> {
     let tenants = Vec::from_iter(tenants.iter().map(|it| Tenant::named(it)));
-    client.counts_of(name, &tenants).await.unwrap_or_default()
+    client
+        .counts()
+        .of_tenants(name, &tenants)
+        .await
+        .unwrap_or_default()
 }
 
 /// True if the collection is known to have no time to live, so that the server never deletes objects by itself.

@@ -84,10 +84,10 @@ impl Target<'_> {
         }
         for alias in aliases {
             self.record_expected_alias(alias)?;
-            if self.client.aliases(&self.name).await?.contains(alias) {
+            if self.client.aliases().of(&self.name).await?.contains(alias) {
                 continue;
             }
-            if self.client.create_alias(alias, &self.name).await? {
+            if self.client.aliases().create(alias, &self.name).await? {
                 self.session
                     .emit_note(&format!("created alias `{alias}` for `{}`", self.name));
             } else {

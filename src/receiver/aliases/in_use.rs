@@ -111,7 +111,7 @@ async fn list_aliases_if_permitted(
     policy: &Policy,
     client: &Client,
 ) -> Result<Option<BTreeMap<String, String>>> {
-    match policy.run("list aliases", || client.all_aliases()).await {
+    match policy.run("list aliases", || client.aliases().all()).await {
         Err(error) if is_missing_permission_error(&error) || is_permanent_refusal(&error) => {
             Ok(None)
         }
@@ -202,7 +202,7 @@ pub(in crate::receiver) async fn refuse_if_used_through_alias(
 
     if is_listed {
         let names = Vec::from_iter(at_risk.iter().map(|(name, _)| name));
-        let ask = || client.collections_with_hidden_aliases(&names);
+        let ask = || client.permissions().collections_with_hidden_aliases(&names);
         let policy = session.context().policy;
         let hidden = policy.run("check the permissions of the key", ask).await?;
         at_risk.retain(|(name, _)| hidden.contains(name));

@@ -156,7 +156,7 @@ impl IdListing {
         let listing = tenants.entry(tenant.clone()).or_default();
         let objects = match listing.objects {
             Some(objects) => objects,
-            None => live.client.count(&live.name, tenant).await?,
+            None => live.client.counts().of(&live.name, tenant).await?,
         };
         listing.objects = Some(objects);
         listing.asked_ids += ids as u64;
@@ -166,7 +166,7 @@ impl IdListing {
         }
         listing.lookups += 1;
         loop {
-            let uptime = live.client.cluster_restart_state().await?;
+            let uptime = live.client.indexes().cluster_restart_state().await?;
             // A job with a rate limit may pause for so long that a restart makes no request fail.
             if uptime.is_none() && !live.rate.is_unlimited() {
                 listing.held_at = None;

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 impl Target<'_> {
     /// True if the target has a geo index on a replica that the job cannot search, and so could not repair.
     fn has_unsearchable_geo_index(&self) -> Result<bool> {
-        Ok(self.client.has_unsearchable_replicas(&self.name)
+        Ok(self.client.indexes().has_unsearchable_replicas(&self.name)
             && !CollectionIndexSettings::of(&self.definition)?
                 .geo
                 .is_empty())
@@ -62,7 +62,10 @@ impl MakeSearchableStage<'_> {
     pub(super) fn record_geo_damage(&self, misses: &[Miss]) -> Result<()> {
         let target = self.target;
         if misses.iter().any(|it| matches!(it.index, Index::Geo(_)))
-            && target.client.has_unsearchable_replicas(&target.name)
+            && target
+                .client
+                .indexes()
+                .has_unsearchable_replicas(&target.name)
             && CollectionIndexSettings::of(&self.check.live.definition)?
                 .server_forgets_replaced_coordinates(&target.client)
         {

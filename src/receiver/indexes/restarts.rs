@@ -199,7 +199,7 @@ impl Target<'_> {
             if record.has_searched || !self.server_may_have_restarted().await? {
                 return Ok(None);
             }
-            now = self.client.uptime_if_shown().await;
+            now = self.client.indexes().uptime_if_shown().await;
         }
         Ok(Some(UndoneWriteSearch {
             writes: UndoneWrites::new(self.describe_own_writes(updated_until)?),

@@ -170,7 +170,7 @@ impl Target<'_> {
     /// detected later.
     pub(in crate::receiver) async fn remember_server_uptime(&self) -> Result<()> {
         if self.is_rate_limited() && self.indexing.uptime.get().is_none() {
-            let uptime = self.client.cluster_restart_state().await?;
+            let uptime = self.client.indexes().cluster_restart_state().await?;
             self.indexing.uptime.get_or_init(|| uptime);
         }
         Ok(())
@@ -236,6 +236,11 @@ impl Target<'_> {
         Ok(self.has_lost_server_contact()?
             || self.is_rate_limited()
             || self.rules.merge
-            || self.client.replica_search_clients(&self.name).len() > 1)
+            || self
+                .client
+                .indexes()
+                .replica_search_clients(&self.name)
+                .len()
+                > 1)
     }
 }

@@ -228,6 +228,7 @@ impl MakeSearchableStage<'_> {
         let target = self.target;
         let sizes = target
             .client
+            .counts()
             .tenant_sizes_if_remote(&target.name, window)
             .await;
         are_nearly_all_small(window, &sizes).then_some(SmallTenants::Remote)

@@ -244,7 +244,7 @@ pub(crate) async fn has_only_active_tenants(
     if !found.has_tenants()? {
         return Ok(true);
     }
-    let tenants = client.tenants(name).await?;
+    let tenants = client.tenants().list(name).await?;
     Ok(tenants
         .iter()
         .all(|tenant| tenant.status == TenantStatus::Hot))
@@ -258,8 +258,8 @@ async fn is_collection_empty(
 ) -> Result<bool> {
     let mut tenants = vec![Tenant::NONE];
     if found.has_tenants()? {
-        tenants = active_tenants_among(&client.tenants(name).await?);
+        tenants = active_tenants_among(&client.tenants().list(name).await?);
     }
     Ok(has_only_active_tenants(client, name, found).await?
-        && client.count_in(name, &tenants).await? == 0)
+        && client.counts().total_of(name, &tenants).await? == 0)
 }

@@ -57,7 +57,7 @@ impl Target<'_> {
             return Ok(());
         };
         let tenants = if definition.has_tenants()? {
-            self.client.tenants(&self.name).await?
+            self.client.tenants().list(&self.name).await?
         } else {
             Vec::new()
         };

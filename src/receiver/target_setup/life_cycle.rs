@@ -478,7 +478,7 @@ async fn describe_created_collections(
             notes.push(format!("collection `{name}` does not exist"));
             continue;
         }
-        if let Ok([alias, ..]) = client.aliases(name).await.as_deref() {
+        if let Ok([alias, ..]) = client.aliases().of(name).await.as_deref() {
             notes.push(format!(
                 "`{name}` is kept and in use: alias `{alias}` leads to it"
             ));

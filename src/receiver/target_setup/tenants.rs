@@ -55,7 +55,7 @@ impl Target<'_> {
         };
         let tenants: Vec<TenantState> = tenants.into_iter().map(active).collect();
         for some in tenants.chunks(TENANTS_CREATED_AT_ONCE) {
-            match self.client.create_tenants(&self.name, some).await {
+            match self.client.tenants().create(&self.name, some).await {
                 Err(error) if session::is_permanent_refusal(&error) && !self.rules.merge => {
                     return Err(self.delete_if_own_and_empty(error).await?);
                 }
@@ -141,7 +141,7 @@ impl Target<'_> {
             return Ok(unlisted);
         }
         self.inactive.create_missing_tenants().await?;
-        unlisted = &unlisted - &names(self.client.tenants(&self.name).await?);
+        unlisted = &unlisted - &names(self.client.tenants().list(&self.name).await?);
         presence::find_deleted_tenants(&self.client, &self.name, &Vec::from_iter(unlisted)).await
     }
 
@@ -164,13 +164,13 @@ impl Target<'_> {
             let shards = Incarnation::of(&self.client, &self.name, definition);
             // GraphQL first: gRPC may reach another server if no object has shown that it is the same one.
             let none = [Tenant::NONE];
-            let counts = self.client.counts_of(&self.name, &none);
+            let counts = self.client.counts().of_tenants(&self.name, &none);
             let (_, counts) =
                 Box::pin(self.client.run_concurrently_if_high_latency(shards, counts)).await?;
             return Ok(none.into_iter().zip(counts).collect());
         }
-        let active = active_tenants_among(&self.client.tenants(&self.name).await?);
-        match self.client.counts_of(&self.name, &active).await {
+        let active = active_tenants_among(&self.client.tenants().list(&self.name).await?);
+        match self.client.counts().of_tenants(&self.name, &active).await {
             // An application may have deactivated a tenant since the listing.
             Err(error) if session::is_permanent_refusal(&error) => {
                 let live = self.collection_handle(definition);

@@ -164,7 +164,10 @@ async fn locate_referenced_tenant(
     if !found.has_tenants()? {
         return Ok(ReferencedTenant::In(Tenant::NONE));
     }
-    let states = client.states_of(name, &[tenant.to_string()]).await?;
+    let states = client
+        .tenants()
+        .states_of(name, &[tenant.to_string()])
+        .await?;
     Ok(match states.first().map(|it| it.status) {
         Some(TenantStatus::Hot) => ReferencedTenant::In(tenant.clone()),
         Some(_) => ReferencedTenant::Unreadable,

@@ -18,7 +18,7 @@ use crate::model::{
     AccessRules, Assignment, Dialect, HolderKind, METADATA_READER, Permission, User,
 };
 use crate::weaviate::Capability;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::reply::Reply;
 
 /// A name that is unlikely to match any pattern in a permission but `*`.
@@ -79,10 +79,16 @@ struct ListedHolder {
     user_type: Option<String>,
 }
 
-impl Client {
+/// The calls for roles, database users and the assignments of roles.
+#[derive(Clone, Copy)]
+pub struct AccessCalls<'a> {
+    pub(in crate::weaviate) client: &'a Client,
+}
+
+impl AccessCalls<'_> {
     /// The custom roles, the database users, and the assignments that the API can make. Refuses a server without RBAC,
     /// and a key that may not read all of them.
-    pub(crate) async fn access_rules(&self) -> Result<AccessRules> {
+    pub(crate) async fn rules(self) -> Result<AccessRules> {
         let roles = self.roles().await?;
         self.probe_permission_status(&format!("users/db/{PERMISSION_PROBE_NAME}"), "read_users")
             .await?;
@@ -93,10 +99,12 @@ impl Client {
             .await?
             .is_success();
         let mut rules = AccessRules {
-            dialect: self.access_dialect(),
+            dialect: self.dialect(),
             ..AccessRules::default()
         };
-        let users: Vec<ListedUser> = self.parse("list users", &self.get("users/db").await?)?;
+        let users: Vec<ListedUser> = self
+            .client
+            .parse("list users", &self.client.get("users/db").await?)?;
         for user in users.into_iter().filter(|it| it.db_user_type == "db_user") {
             rules.users.insert(user.user_id.clone(), user.user());
         }
@@ -125,8 +133,8 @@ impl Client {
         Ok(rules)
     }
 
-    fn access_dialect(&self) -> Dialect {
-        let version = self.version();
+    fn dialect(self) -> Dialect {
+        let version = self.client.version();
         Dialect {
             keeps_dot_star: Capability::RegexDotStar.is_in(version),
             ignores_objects: Capability::WholeCollectionPermissions.is_in(version),
@@ -135,26 +143,27 @@ impl Client {
     }
 
     /// True for a known built-in role of this server that only its environment assigns.
-    fn is_assigned_by_environment(&self, role: &str) -> bool {
+    fn is_assigned_by_environment(self, role: &str) -> bool {
         ROLES_ASSIGNED_BY_ENVIRONMENT.contains(&role)
-            || role == METADATA_READER && Capability::MetadataReaderRole.is_in(self.version())
+            || role == METADATA_READER
+                && Capability::MetadataReaderRole.is_in(self.client.version())
     }
 
-    /// Like [`Client::access_rules`], with the roles alone.
-    pub(crate) async fn access_rules_of_roles(&self) -> Result<AccessRules> {
+    /// Like [`AccessCalls::rules`], with the roles alone.
+    pub(crate) async fn rules_of_roles(self) -> Result<AccessRules> {
         let roles = self.roles().await?.into_iter();
         Ok(AccessRules {
             roles: roles
                 .map(|it| (it.name, it.permissions.unwrap_or_default()))
                 .collect(),
-            dialect: self.access_dialect(),
+            dialect: self.dialect(),
             ..AccessRules::default()
         })
     }
 
-    async fn roles(&self) -> Result<Vec<ListedRole>> {
-        let reply = self.get("authz/roles").await?;
-        let roles: Option<Vec<ListedRole>> = self.parse("list roles", &reply)?;
+    async fn roles(self) -> Result<Vec<ListedRole>> {
+        let reply = self.client.get("authz/roles").await?;
+        let roles: Option<Vec<ListedRole>> = self.client.parse("list roles", &reply)?;
         self.probe_permission_status(
             &format!("authz/roles/{PERMISSION_PROBE_NAME}"),
             "read_roles",
@@ -162,7 +171,10 @@ impl Client {
         .await?;
         // With RBAC there are always the built-in ones.
         roles.filter(|roles| !roles.is_empty()).ok_or_else(|| {
-            let message = format!("{} has no roles: RBAC is not enabled", self.address());
+            let message = format!(
+                "{} has no roles: RBAC is not enabled",
+                self.client.address()
+            );
             Error::new(Kind::Incompatible, message).with_hint(
                 "start the server with AUTHORIZATION_RBAC_ENABLED=true, or leave --with-access out",
             )
@@ -171,23 +183,24 @@ impl Client {
 
     /// Sends a GET to `path`, which needs the permission `action` on all names, and returns the HTTP status. Fails with
     /// an error that names the permission if the key lacks it.
-    async fn probe_permission_status(&self, path: &str, action: &str) -> Result<StatusCode> {
-        match self.get(path).await {
+    async fn probe_permission_status(self, path: &str, action: &str) -> Result<StatusCode> {
+        match self.client.get(path).await {
             Ok(reply) => Ok(reply.status),
             Err(error) if error.reaction() == Reaction::Forbidden => {
-                let address = self.address();
+                let address = self.client.address();
                 let message = format!("the key for {address} lacks `{action}` on `*`");
-                Err(Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint()))
+                Err(Error::new(Kind::Unauthorised, message)
+                    .with_hint(self.client.http.permissions_hint()))
             }
             Err(error) => Err(error),
         }
     }
 
     /// The users or the groups that have a role.
-    async fn role_assignments(&self, role: &str, of: &str) -> Result<Vec<Assignment>> {
+    async fn role_assignments(self, role: &str, of: &str) -> Result<Vec<Assignment>> {
         let path = format!("authz/roles/{}/{of}-assignments", encode_path_segment(role));
-        let reply = self.get(&path).await?;
-        let holders: Option<Vec<ListedHolder>> = self.parse("list assignments", &reply)?;
+        let reply = self.client.get(&path).await?;
+        let holders: Option<Vec<ListedHolder>> = self.client.parse("list assignments", &reply)?;
         let assignment = |it: ListedHolder| Assignment {
             kind: match it.user_type.as_deref() {
                 None => HolderKind::OidcGroup,
@@ -201,7 +214,7 @@ impl Client {
     }
 
     /// False if the server runs without `AUTHENTICATION_DB_USERS_ENABLED`.
-    pub(crate) async fn has_database_users(&self) -> Result<bool> {
+    pub(crate) async fn has_database_users(self) -> Result<bool> {
         let path = format!("users/db/{PERMISSION_PROBE_NAME}");
         Ok(self.probe_permission_status(&path, "read_users").await?
             != StatusCode::UNPROCESSABLE_ENTITY)
@@ -209,40 +222,42 @@ impl Client {
 
     /// Creates a role. One with this name is left as it is.
     pub(crate) async fn create_role(
-        &self,
+        self,
         name: &str,
         permissions: &BTreeSet<Permission>,
     ) -> Result<()> {
         let role = json!({"name": name, "permissions": permissions});
-        let reply = self.post("authz/roles", &role).await?;
+        let reply = self.client.post("authz/roles", &role).await?;
         self.require_success_or_conflict("create a role", &reply)
     }
 
-    pub(crate) async fn add_permission(&self, role: &str, permission: &Permission) -> Result<()> {
+    pub(crate) async fn add_permission(self, role: &str, permission: &Permission) -> Result<()> {
         let path = format!("authz/roles/{}/add-permissions", encode_path_segment(role));
         let body = json!({"permissions": [permission]});
-        self.expect_ok("add a permission", &self.post(&path, &body).await?)
+        self.client
+            .expect_ok("add a permission", &self.client.post(&path, &body).await?)
     }
 
     /// Reads one database user.
-    pub(crate) async fn database_user(&self, name: &str) -> Result<User> {
+    pub(crate) async fn database_user(self, name: &str) -> Result<User> {
         let reply = self
+            .client
             .get(&format!("users/db/{}", encode_path_segment(name)))
             .await?;
-        let listed: ListedUser = self.parse("read a user", &reply)?;
+        let listed: ListedUser = self.client.parse("read a user", &reply)?;
         Ok(listed.user())
     }
 
     /// Creates a user and returns its key; `None` if the name is taken. A server refuses an expiry in the past, and any
     /// expiry if it has no licence.
     pub(crate) async fn create_user(
-        &self,
+        self,
         name: &str,
         expires_at: Option<Timestamp>,
     ) -> Result<Option<SecretString>> {
         let path = format!("users/db/{}", encode_path_segment(name));
         let body = expires_at.map_or_else(|| json!({}), |end| json!({"expiresAt": end}));
-        let reply = self.post(&path, &body).await?;
+        let reply = self.client.post(&path, &body).await?;
         if reply.status == StatusCode::CONFLICT {
             return Ok(None);
         }
@@ -250,17 +265,20 @@ impl Client {
     }
 
     /// Gives a user a new key; the old one no longer works.
-    pub(crate) async fn rotate_key(&self, name: &str) -> Result<SecretString> {
+    pub(crate) async fn rotate_key(self, name: &str) -> Result<SecretString> {
         let path = format!("users/db/{}/rotate-key", encode_path_segment(name));
-        self.parse_api_key("replace a key", &self.post(&path, &json!({})).await?)
+        self.parse_api_key("replace a key", &self.client.post(&path, &json!({})).await?)
     }
 
-    pub(crate) async fn deactivate_user(&self, name: &str) -> Result<()> {
+    pub(crate) async fn deactivate_user(self, name: &str) -> Result<()> {
         let path = format!("users/db/{}/deactivate", encode_path_segment(name));
-        self.require_success_or_conflict("deactivate a user", &self.post(&path, &json!({})).await?)
+        self.require_success_or_conflict(
+            "deactivate a user",
+            &self.client.post(&path, &json!({})).await?,
+        )
     }
 
-    pub(crate) async fn assign_role(&self, assignment: &Assignment) -> Result<()> {
+    pub(crate) async fn assign_role(self, assignment: &Assignment) -> Result<()> {
         let (holders, member, kind) = match assignment.kind {
             HolderKind::User => ("users", "userType", "db"),
             HolderKind::OidcUser => ("users", "userType", "oidc"),
@@ -271,35 +289,35 @@ impl Client {
             encode_path_segment(&assignment.holder)
         );
         let body = json!({"roles": [assignment.role], member: kind});
-        match self.post(&path, &body).await {
+        match self.client.post(&path, &body).await {
             // The status is 500, but a retry does not help.
             Err(error) if assignment.kind == HolderKind::OidcUser && !self.has_oidc().await? => {
-                let message = format!("{} has no OIDC", self.address());
-                Err(self.refusal_error(message).with_cause(error))
+                let message = format!("{} has no OIDC", self.client.address());
+                Err(self.client.http.refusal_error(message).with_cause(error))
             }
-            reply => self.expect_ok("assign a role", &reply?),
+            reply => self.client.expect_ok("assign a role", &reply?),
         }
     }
 
-    async fn has_oidc(&self) -> Result<bool> {
-        let reply = self.get(".well-known/openid-configuration").await?;
+    async fn has_oidc(self) -> Result<bool> {
+        let reply = self.client.get(".well-known/openid-configuration").await?;
         Ok(reply.status != StatusCode::NOT_FOUND)
     }
 
     /// Fails unless the reply is a success or a conflict. Status 409 means that an earlier try has done it.
-    fn require_success_or_conflict(&self, doing: &str, reply: &Reply) -> Result<()> {
+    fn require_success_or_conflict(self, doing: &str, reply: &Reply) -> Result<()> {
         match reply.status {
             StatusCode::CONFLICT => Ok(()),
-            _ => self.expect_ok(doing, reply),
+            _ => self.client.expect_ok(doing, reply),
         }
     }
 
-    fn parse_api_key(&self, doing: &str, reply: &Reply) -> Result<SecretString> {
+    fn parse_api_key(self, doing: &str, reply: &Reply) -> Result<SecretString> {
         #[derive(Deserialize)]
         struct NewKey {
             apikey: String,
         }
-        let NewKey { apikey } = self.parse(doing, reply)?;
+        let NewKey { apikey } = self.client.parse(doing, reply)?;
         Ok(apikey.into())
     }
 }

@@ -1,17 +1,19 @@
 //! The REST calls. Each checks the format of its reply.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::error::{Error, Reaction, Result};
+use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key, ObjectId, Tenant};
 use crate::weaviate::api::restrictions::hint_for_schema_limit;
 use crate::weaviate::api::schema_comparison::SettingDifference;
 use crate::weaviate::checks::replicas::Shard;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::replicas::options::ConsistencyLevel;
@@ -79,7 +81,7 @@ impl Client {
         }
         let reply = self.get("meta").await?;
         if reply.status == StatusCode::NOT_FOUND {
-            return Err(self.missing_route_error(&reply));
+            return Err(self.http.missing_route_error(&reply));
         }
         let meta: Meta = self.parse("return its version", &reply)?;
         *self.version.lock() = meta.version.as_str().into();
@@ -90,10 +92,7 @@ impl Client {
     /// The reply that an earlier client got from [`Client::meta`]; `None` if there is none, or if it may be out of
     /// date.
     fn reuse_cached_meta(&self) -> Option<Meta> {
-        let is_doubted = self
-            .answers
-            .are_doubted
-            .load(std::sync::atomic::Ordering::Relaxed);
+        let is_doubted = self.answers.are_doubted.load(Ordering::Relaxed);
         if !self.is_successor || is_doubted {
             return None;
         }
@@ -141,7 +140,7 @@ impl Client {
 
     /// Like [`Client::server_time`], as the last reply over REST has shown it.
     pub(crate) fn server_time_of_last_reply(&self) -> Option<i64> {
-        let time = (*self.last_reply.lock())?;
+        let time = (*self.http.last_reply.lock())?;
         Some(time.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as i64)
     }
 
@@ -250,7 +249,7 @@ impl Client {
         self.expect_ok("delete a collection", &reply)
     }
 
-    /// Like [`Client::shards`], with all that the server says about them.
+    /// The shards of a collection, sorted by name, with all that the server says about them.
     pub(in crate::weaviate) async fn available_shards(
         &self,
         name: &CollectionName,
@@ -262,62 +261,6 @@ impl Client {
             .await?;
         shards.sort_by(|one, two| one.name.cmp(&two.name));
         Ok(shards)
-    }
-
-    /// Creates tenants; existing ones are not changed.
-    pub async fn create_tenants(
-        &self,
-        name: &CollectionName,
-        tenants: &[TenantState],
-    ) -> Result<()> {
-        (self.tenant_lists).extend_tracked_tenants(name, tenants.iter().map(|it| &it.name));
-        let reply = self
-            .post(&format!("schema/{name}/tenants"), &json!(tenants))
-            .await?;
-        self.check_tenant_activation_reply("create tenants", &reply)
-    }
-
-    /// Sets the status of tenants, at most 100 in each call, which is the server's limit.
-    pub async fn set_tenants(&self, name: &CollectionName, tenants: &[TenantState]) -> Result<()> {
-        if tenants.iter().any(|it| it.status == TenantStatus::Hot) {
-            self.shared.abandoned.keep_running_when_dropped();
-        }
-        self.shared.abandoned.wait().await;
-        (self.tenant_lists).extend_tracked_tenants(name, tenants.iter().map(|it| &it.name));
-        for some in tenants.chunks(100) {
-            let activated = some
-                .iter()
-                .filter(|it| it.status == TenantStatus::Hot)
-                .count() as u32;
-            if activated > 0 {
-                self.shared.activations.wait_for_turn(activated).await;
-            }
-            let reply = self
-                .put(&format!("schema/{name}/tenants"), &json!(some))
-                .await?;
-            self.check_tenant_activation_reply("set the status of tenants", &reply)?;
-            self.shared.activations.note_accepted(activated);
-        }
-        Ok(())
-    }
-
-    /// Waits until tenants may be activated, for a caller that must read their states just before it activates them.
-    pub(crate) async fn wait_for_activation_turn(&self) {
-        self.shared.activations.wait_for_turn(0).await;
-    }
-
-    /// Checks the reply to a request that may activate tenants. If the server has no room to load them, the error is
-    /// transient. It lists them as active all the same, and loads them at a later request (1.39).
-    fn check_tenant_activation_reply(&self, doing: &str, reply: &Reply) -> Result<()> {
-        self.expect_json(doing, reply).map_err(|error| {
-            if !reply.server_message().contains("memory pressure") {
-                return error;
-            }
-            self.shared.activations.note_refused();
-            Error::transient(error.message()).with_hint(
-                "deactivate other tenants, or give the server more memory and a higher `vm.max_map_count`; then resume",
-            )
-        })
     }
 
     /// The next objects of a collection, as the server returned them.
@@ -341,16 +284,17 @@ impl Client {
             .await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
-            StatusCode::NOT_FOUND => Err(self.missing_collection_error(of.collection)),
+            StatusCode::NOT_FOUND => Err(self.http.missing_collection_error(of.collection)),
             _ if reply
                 .server_message()
                 .contains("query maximum results exceeded") =>
             {
                 Err(self
+                    .http
                     .unexpected_reply_error("list objects", &reply)
                     .with_reaction(Reaction::TooLarge))
             }
-            _ => Err(self.unexpected_reply_error("list objects", &reply)),
+            _ => Err(self.http.unexpected_reply_error("list objects", &reply)),
         }
     }
 
@@ -374,9 +318,10 @@ impl Client {
         match reply.status {
             StatusCode::OK => Ok(reply.body),
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Err(self
+                .http
                 .unexpected_reply_error("store a batch", &reply)
                 .with_reaction(Reaction::Split)),
-            _ => Err(self.unexpected_reply_error("store a batch", &reply)),
+            _ => Err(self.http.unexpected_reply_error("store a batch", &reply)),
         }
     }
 
@@ -398,7 +343,7 @@ impl Client {
             {
                 Ok(None)
             }
-            _ => Err(self.unexpected_reply_error("show an object", &reply)),
+            _ => Err(self.http.unexpected_reply_error("show an object", &reply)),
         }
     }
 
@@ -418,6 +363,24 @@ impl Client {
             .await
     }
 
+    /// Sends a GraphQL request. Returns `None` if GraphQL is not available to this client, which then sends no more.
+    pub(in crate::weaviate) async fn graphql_unless_refused(
+        &self,
+        query: &Value,
+    ) -> Result<Option<Reply>> {
+        let is_refused = &self.count_methods.has_no_graphql;
+        if is_refused.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        match self.graphql(query).await {
+            Err(error) if is_forbidden(&error) => {}
+            Ok(reply) if is_graphql_disabled(&reply) => {}
+            reply => return reply.map(Some),
+        }
+        is_refused.store(true, Ordering::Relaxed);
+        Ok(None)
+    }
+
     /// Like [`Client::send`], with a JSON value as the body.
     pub(in crate::weaviate) async fn send_json(
         &self,
@@ -434,7 +397,7 @@ impl Client {
         if reply.status.is_success() {
             Ok(())
         } else {
-            Err(self.unexpected_reply_error(doing, reply))
+            Err(self.http.unexpected_reply_error(doing, reply))
         }
     }
 
@@ -451,16 +414,34 @@ impl Client {
         reply: &Reply,
     ) -> Result<T> {
         self.expect_ok(doing, reply)?;
-        serde_json::from_slice(&reply.body).map_err(|_| self.unexpected_reply_error(doing, reply))
+        serde_json::from_slice(&reply.body)
+            .map_err(|_| self.http.unexpected_reply_error(doing, reply))
     }
 
     fn parse_and_record_definition(&self, reply: &Reply) -> Result<Definition> {
         let text = String::from_utf8(reply.body.to_vec())
-            .map_err(|_| self.unexpected_reply_error("show a schema", reply))?;
+            .map_err(|_| self.http.unexpected_reply_error("show a schema", reply))?;
         let definition = Definition::parse(text.trim().to_owned())
-            .map_err(|_| self.unexpected_reply_error("show a schema", reply))?;
+            .map_err(|_| self.http.unexpected_reply_error("show a schema", reply))?;
         self.replicated.update_from_definition(&definition)?;
         Ok(definition)
+    }
+}
+
+/// True if a request has failed for lack of a permission, which the other protocols may not need. GraphQL requires
+/// permission to read all definitions (1.40).
+fn is_forbidden(error: &Error) -> bool {
+    error.kind() == Kind::Unauthorised
+}
+
+/// True if GraphQL was disabled by the operator, because of namespaces, or by a proxy.
+fn is_graphql_disabled(reply: &Reply) -> bool {
+    match reply.status {
+        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED | StatusCode::GONE => true,
+        StatusCode::UNPROCESSABLE_ENTITY => {
+            reply.server_message().contains("graphql api is disabled")
+        }
+        _ => false,
     }
 }
 

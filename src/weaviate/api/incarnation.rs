@@ -8,7 +8,7 @@ use tokio::sync::RwLock;
 
 use crate::error::{Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, Key};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 /// The properties of a collection that never change, but are different after it is re-created.
 ///

@@ -12,10 +12,10 @@ use crate::count::some_of;
 use crate::error::{Remedy, Result};
 use crate::model::CollectionName;
 use crate::weaviate::api::calls::{TenantState, TenantStatus};
+use crate::weaviate::api::shards::ShardCalls;
 use crate::weaviate::api::shards::{READ_ONLY, SLOW_LISTING_THRESHOLD, ShardState, ShardStatus};
 use crate::weaviate::checks::mode::{END_READ_ONLY_MODE_HINT, READ_ONLY_MODES};
 use crate::weaviate::checks::replicas::UNAVAILABLE;
-use crate::weaviate::http::client::Client;
 
 #[derive(Default, Deserialize)]
 struct Nodes {
@@ -40,18 +40,16 @@ struct Replica {
     number_of_replicas: usize,
 }
 
-impl Client {
+impl ShardCalls<'_> {
     /// The collection and the name of each read-only replica; `None` if the nodes show this key no shards. Fails if a whole
     /// node refuses writes: it calls its shards ready, and none can be set ready through it.
-    pub(crate) async fn read_only_shards_from_nodes(
-        &self,
-    ) -> Result<Option<Vec<(String, String)>>> {
+    pub(crate) async fn read_only_on_nodes(self) -> Result<Option<Vec<(String, String)>>> {
         let mut nodes = Vec::new();
         // The second list needs fewer permissions, and has no shards.
         for path in ["nodes?output=verbose", "nodes"] {
-            match self.get(path).await {
+            match self.client.get(path).await {
                 Ok(reply) if reply.status.is_success() => {
-                    nodes = self.parse::<Nodes>("list nodes", &reply)?.nodes;
+                    nodes = self.client.parse::<Nodes>("list nodes", &reply)?.nodes;
                     break;
                 }
                 Err(error) if error.is_transient() => return Err(error),
@@ -65,6 +63,8 @@ impl Client {
                 let names = some_of(&names);
                 let message = format!("OPERATIONAL_MODE={mode} refuses all writes on {names}");
                 return Err(self
+                    .client
+                    .http
                     .refusal_error(message)
                     .with_remedy(Remedy::EndReadOnlyMode, END_READ_ONLY_MODE_HINT));
             }
@@ -79,25 +79,30 @@ impl Client {
     /// may lack the permission, and a gateway may not pass it on, or only slowly; neither must prolong a block.
     /// A shard with a replica that the list leaves out is [`ShardStatus::Mixed`]: it may accept or refuse writes.
     pub(crate) async fn tenant_shards_on_nodes(
-        &self,
+        self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardState>>> {
-        if self.lists_nodes_late.get() == Some(&true) {
+        if self.client.lists_nodes_late.get() == Some(&true) {
             return Ok(None);
         }
         let path = format!("nodes/{name}?output=verbose");
         let began = Instant::now();
-        let Nodes { nodes } = self.get_json_or_default(&path).await.unwrap_or_default();
+        let Nodes { nodes } = self
+            .client
+            .get_json_or_default(&path)
+            .await
+            .unwrap_or_default();
         // Only the first list decides, which precedes the block. A later one may wait for a node that must not be missed.
         let is_late = began.elapsed() >= SLOW_LISTING_THRESHOLD;
-        self.lists_nodes_late
+        self.client
+            .lists_nodes_late
             .get_or_init(|| is_late && !nodes.iter().any(is_unresponsive));
         if nodes.is_empty() {
             return Ok(None);
         }
         // The tenants come second, so that one which wakes between the two requests counts as writable.
-        let tenants = self.list_all_tenants(name).await?;
-        let factor = self.replication(name).map_or(1, |it| it.factor);
+        let tenants = self.client.tenants().list_all(name).await?;
+        let factor = self.client.replication(name).map_or(1, |it| it.factor);
         Ok(Some(shard_states_from_nodes(&nodes, &tenants, factor)))
     }
 }

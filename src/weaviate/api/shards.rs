@@ -18,7 +18,7 @@ use crate::weaviate::api::calls::{TenantState, TenantStatus};
 use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::UNAVAILABLE;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 pub(super) const READ_ONLY: &str = "READONLY";
 const INDEXING: &str = "INDEXING";
@@ -97,9 +97,15 @@ impl From<ListedShard> for ShardState {
     }
 }
 
-impl Client {
+/// The calls that read and set whether shards accept writes.
+#[derive(Clone, Copy)]
+pub struct ShardCalls<'a> {
+    pub(in crate::weaviate) client: &'a Client,
+}
+
+impl ShardCalls<'_> {
     /// The shards of a collection, sorted by name. No tenant is activated.
-    pub async fn shard_states(&self, name: &CollectionName) -> Result<Vec<ShardState>> {
+    pub async fn states(self, name: &CollectionName) -> Result<Vec<ShardState>> {
         let listed = self.list_shards_or_ask_per_tenant(name).await?;
         let mut shards: Vec<ShardState> = listed.into_iter().map(ShardState::from).collect();
         shards.sort_by(|one, two| one.name.cmp(&two.name));
@@ -109,11 +115,15 @@ impl Client {
     /// True while a replica has vectors that are not in its index yet. In a collection with many tenants, only the
     /// shards of these active `tenants` are asked for.
     pub(crate) async fn is_indexing(
-        &self,
+        self,
         name: &CollectionName,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<bool> {
-        let listed = if self.is_request_per_tenant_cheaper(name, tenants.len()) {
+        let listed = if self
+            .client
+            .tenants()
+            .is_request_per_tenant_cheaper(name, tenants.len())
+        {
             let path = |tenant: &Tenant| format!("schema/{name}/shards?tenant={tenant}");
             let lists = run_tenant_requests_concurrently(
                 tenants.iter().map(|it| self.list_shards(path(it))),
@@ -131,13 +141,13 @@ impl Client {
     }
 
     /// True if every node says that it indexes each batch at once, so that no shard has an indexing queue.
-    pub(crate) async fn all_nodes_index_synchronously(&self) -> Result<bool> {
-        let reply = match self.get("nodes").await {
+    pub(crate) async fn all_nodes_index_synchronously(self) -> Result<bool> {
+        let reply = match self.client.get("nodes").await {
             Ok(reply) if reply.status.is_success() => reply,
             Err(error) if error.is_transient() => return Err(error),
             _ => return Ok(false),
         };
-        let reply: Value = self.parse("list nodes", &reply)?;
+        let reply: Value = self.client.parse("list nodes", &reply)?;
         // This is the queue of the workers that index at once.
         let indexes_at_once = |node: &Value| node["batchStats"]["queueLength"].is_number();
         let nodes = reply["nodes"].as_array().filter(|all| !all.is_empty());
@@ -147,8 +157,9 @@ impl Client {
     /// Tells the client that a collection has inactive tenants beside this many `active` ones. If the active ones are
     /// few, it then avoids the list of all shards, during which the server activates and deactivates no tenant of that
     /// collection (1.39).
-    pub(crate) fn prefer_per_tenant_shard_requests(&self, active: usize) {
-        self.lists_shards_late
+    pub(crate) fn prefer_requests_per_tenant(self, active: usize) {
+        self.client
+            .lists_shards_late
             .fetch_or(active <= MAX_SINGLE_SHARD_REQUESTS, Ordering::Relaxed);
     }
 
@@ -156,7 +167,7 @@ impl Client {
     /// after 7 seconds for each of them (1.40). So if the list is late, only the active tenants are asked for, one by
     /// one. With 1.39 the list then fails, and those requests wait for it.
     async fn list_shards_or_ask_per_tenant(
-        &self,
+        self,
         name: &CollectionName,
     ) -> Result<Vec<ListedShard>> {
         let of_tenants = || {
@@ -166,11 +177,11 @@ impl Client {
                     // A tenant may have been deactivated between the two requests.
                     Err(_) => self.list_shards_tenant_by_tenant(name).await.ok()??,
                 };
-                self.lists_shards_late.store(true, Ordering::Relaxed);
+                self.client.lists_shards_late.store(true, Ordering::Relaxed);
                 Some(listed)
             })
         };
-        if self.lists_shards_late.load(Ordering::Relaxed)
+        if self.client.lists_shards_late.load(Ordering::Relaxed)
             && let Some(listed) = of_tenants().await
         {
             return Ok(listed);
@@ -196,10 +207,10 @@ impl Client {
     /// Asks for the shard of each active tenant separately, and adds those of inactive tenants without a status. `None`
     /// if all tenants are active.
     async fn list_shards_tenant_by_tenant(
-        &self,
+        self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ListedShard>>> {
-        let tenants = self.tenants(name).await?.into_iter();
+        let tenants = self.client.tenants().list(name).await?.into_iter();
         let (active, inactive): (Vec<_>, Vec<_>) =
             tenants.partition(|tenant| tenant.status == TenantStatus::Hot);
         if inactive.is_empty() {
@@ -219,31 +230,32 @@ impl Client {
         Ok(Some(listed))
     }
 
-    async fn list_shards(&self, path: String) -> Result<Vec<ListedShard>> {
-        self.parse("list shards", &self.get(&path).await?)
+    async fn list_shards(self, path: String) -> Result<Vec<ListedShard>> {
+        self.client
+            .parse("list shards", &self.client.get(&path).await?)
     }
 
     /// Makes shards read-only, or ready again. Ignores shards that were deleted in the meantime.
-    pub async fn set_shards(
-        &self,
+    pub async fn set_statuses(
+        self,
         name: &CollectionName,
         shards: &[String],
         is_read_only: bool,
     ) -> Result<()> {
-        self.set_shard_statuses_while(name, shards, is_read_only, &|| true)
+        self.set_statuses_while(name, shards, is_read_only, &|| true)
             .await
     }
 
-    /// Like [`Client::set_shards`], but leaves the remaining shards out once `has_time` is false. Every request that was
-    /// sent is awaited, also after an error, because it could otherwise block its shard later.
-    pub(crate) async fn set_shard_statuses_while(
-        &self,
+    /// Like [`ShardCalls::set_statuses`], but leaves the remaining shards out once `has_time` is false. Every request
+    /// that was sent is awaited, also after an error, because it could otherwise block its shard later.
+    pub(crate) async fn set_statuses_while(
+        self,
         name: &CollectionName,
         shards: &[String],
         is_read_only: bool,
         has_time: &(dyn Fn() -> bool + Sync),
     ) -> Result<()> {
-        if let Some(collection) = self.replicated.get(name)
+        if let Some(collection) = self.client.replicated.get(name)
             && !shards.is_empty()
         {
             let mut block = collection.block.lock();
@@ -255,7 +267,7 @@ impl Client {
         let set = Vec::from_iter(shards.iter().map(|shard| async {
             if failure.get().is_none()
                 && has_time()
-                && let Err(error) = self.set_shard_status(name, shard, status).await
+                && let Err(error) = self.set_status(name, shard, status).await
             {
                 let _ = failure.set(error);
             }
@@ -267,18 +279,13 @@ impl Client {
         failure.into_inner().map_or(Ok(()), Err)
     }
 
-    async fn set_shard_status(
-        &self,
-        name: &CollectionName,
-        shard: &str,
-        status: &str,
-    ) -> Result<()> {
+    async fn set_status(self, name: &CollectionName, shard: &str, status: &str) -> Result<()> {
         let path = format!("schema/{name}/shards/{shard}");
-        let reply = self.put(&path, &json!({"status": status})).await?;
+        let reply = self.client.put(&path, &json!({"status": status})).await?;
         if reply.server_message().contains("shard not found") {
             Ok(())
         } else {
-            self.expect_json("set the status of a shard", &reply)
+            self.client.expect_json("set the status of a shard", &reply)
         }
     }
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::TenantState;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::api::tenants::TenantCalls;
 
 /// The longest list of tenants that counts as short. A list of at most this many tenants costs the server less than a
 /// page of objects.
@@ -29,45 +29,45 @@ const SHARD_COST_IN_SCANNED_TENANTS: usize = 200;
 /// Up to this number of tenants are asked for by their names while the length of the list is unknown.
 const MAX_TENANTS_FETCHED_BY_NAME: usize = 20;
 
-impl Client {
+impl TenantCalls<'_> {
     /// Declares that the job works only on these tenants of a collection. If the collection has many others,
-    /// [`Client::tenants`] then shows its inactive ones as they were when it was first listed.
-    pub(crate) fn focus_on_tenants(&self, name: &CollectionName, tenants: &BTreeSet<Tenant>) {
+    /// [`TenantCalls::list`] then shows its inactive ones as they were when it was first listed.
+    pub(crate) fn focus_on(self, name: &CollectionName, tenants: &BTreeSet<Tenant>) {
         let names = tenants.iter().map(Tenant::to_string);
-        self.tenant_lists.track_tenants(name, names);
+        self.client.tenant_lists.track_tenants(name, names);
     }
 
     /// The tenants of a collection that the key may see, sorted by name.
-    pub async fn tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
-        match self.tenant_lists.tracked_and_active_tenants(name) {
+    pub async fn list(self, name: &CollectionName) -> Result<Vec<TenantState>> {
+        match self.client.tenant_lists.tracked_and_active_tenants(name) {
             Some(watched) if self.is_tenant_lookup_by_name_cheaper(name, watched.len()) => {
                 let names = Vec::from_iter(watched.iter().cloned());
                 let answer = Box::pin(self.states_of(name, &names)).await?;
-                Ok(self.tenant_lists.update(name, &watched, answer))
+                Ok(self.client.tenant_lists.update(name, &watched, answer))
             }
-            _ => self.list_all_tenants(name).await,
+            _ => self.list_all(name).await,
         }
     }
 
-    /// Like [`Client::tenants`], but the server lists every tenant now, even if the client has a focus.
-    pub(crate) async fn list_all_tenants(&self, name: &CollectionName) -> Result<Vec<TenantState>> {
-        self.shared.abandoned.wait().await;
-        let reply = self.get(&format!("schema/{name}/tenants")).await?;
-        let mut tenants: Vec<TenantState> = self.parse("list tenants", &reply)?;
+    /// Like [`TenantCalls::list`], but the server lists every tenant now, even if the client has a focus.
+    pub(crate) async fn list_all(self, name: &CollectionName) -> Result<Vec<TenantState>> {
+        self.client.http.shared.abandoned.wait().await;
+        let reply = self.client.get(&format!("schema/{name}/tenants")).await?;
+        let mut tenants: Vec<TenantState> = self.client.parse("list tenants", &reply)?;
         tenants.sort_by(|one, two| one.name.cmp(&two.name));
-        self.tenant_lists.remember(name, &tenants);
+        self.client.tenant_lists.remember(name, &tenants);
         Ok(tenants)
     }
 
     /// The states of those of these tenants that exist and that the key may see, sorted by name. They are asked for by
     /// their names or taken from the list of all tenants, whichever costs less.
-    pub(crate) async fn fetch_selected_tenant_states(
-        &self,
+    pub(crate) async fn fetch_selected_states(
+        self,
         name: &CollectionName,
         tenants: &BTreeSet<String>,
     ) -> Result<Vec<TenantState>> {
-        let may_be_long =
-            !self.tenant_lists.was_listed(name) && tenants.len() <= MAX_TENANTS_FETCHED_BY_NAME;
+        let may_be_long = !self.client.tenant_lists.was_listed(name)
+            && tenants.len() <= MAX_TENANTS_FETCHED_BY_NAME;
         if tenants.is_empty()
             || may_be_long
             || self.is_tenant_lookup_by_name_cheaper(name, tenants.len())
@@ -75,33 +75,33 @@ impl Client {
             let names = Vec::from_iter(tenants.iter().cloned());
             return self.states_of(name, &names).await;
         }
-        let mut all = self.list_all_tenants(name).await?;
+        let mut all = self.list_all(name).await?;
         all.retain(|it| tenants.contains(&it.name));
         Ok(all)
     }
 
     /// The states of the tenants that may be active, sorted by name. `shown` are those whose shards the nodes have just
     /// shown. A node that is down shows none, so the active tenants of the last list are asked for, too.
-    pub(crate) async fn states_of_possibly_active_tenants(
-        &self,
+    pub(crate) async fn states_of_possibly_active(
+        self,
         name: &CollectionName,
         shown: BTreeSet<String>,
     ) -> Result<Vec<TenantState>> {
-        let mut names = self.tenant_lists.last_active(name);
+        let mut names = self.client.tenant_lists.last_active(name);
         names.extend(shown);
         if self.is_tenant_lookup_by_name_cheaper(name, names.len()) {
             return self.states_of(name, &Vec::from_iter(names)).await;
         }
-        self.list_all_tenants(name).await
+        self.list_all(name).await
     }
 
     /// True if it costs less to ask the nodes for the shards of `count` tenants one by one than for all shards.
     pub(in crate::weaviate) fn is_request_per_shard_cheaper(
-        &self,
+        self,
         name: &CollectionName,
         count: usize,
     ) -> bool {
-        let lists = &self.tenant_lists;
+        let lists = &self.client.tenant_lists;
         are_single_shard_requests_cheaper(
             count,
             lists.shards_avoided_by_filter(name),
@@ -110,26 +110,26 @@ impl Client {
     }
 
     /// True if the collection's list of tenants was long.
-    pub(crate) fn has_many_tenants(&self, name: &CollectionName) -> bool {
-        self.tenant_lists.tenant_count(name) > MAX_SHORT_TENANT_LIST_LENGTH
+    pub(crate) fn are_many(self, name: &CollectionName) -> bool {
+        self.client.tenant_lists.tenant_count(name) > MAX_SHORT_TENANT_LIST_LENGTH
     }
 
     /// True if the collection's list of tenants was so long that one request for each of `count` tenants costs less.
     pub(in crate::weaviate) fn is_request_per_tenant_cheaper(
-        &self,
+        self,
         name: &CollectionName,
         count: usize,
     ) -> bool {
-        self.tenant_lists.tenant_count(name)
+        self.client.tenant_lists.tenant_count(name)
             > MAX_SHORT_TENANT_LIST_LENGTH.max(count.saturating_mul(REQUEST_COST_IN_TENANTS))
     }
 
     /// True if it costs less to ask for the states of `count` tenants by their names than to list all.
-    fn is_tenant_lookup_by_name_cheaper(&self, name: &CollectionName, count: usize) -> bool {
+    fn is_tenant_lookup_by_name_cheaper(self, name: &CollectionName, count: usize) -> bool {
         // One call over gRPC takes any number of names.
-        let is_few = self.tenant_lists.tenant_count(name)
+        let is_few = self.client.tenant_lists.tenant_count(name)
             > MAX_SHORT_TENANT_LIST_LENGTH.max(count.saturating_mul(2));
-        self.has_grpc() && is_few || self.is_request_per_tenant_cheaper(name, count)
+        self.client.has_grpc() && is_few || self.is_request_per_tenant_cheaper(name, count)
     }
 }
 

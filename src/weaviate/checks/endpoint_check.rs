@@ -10,17 +10,14 @@
 
 use std::time::Instant;
 
-use reqwest::StatusCode;
-use serde::Deserialize;
-
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant, Times};
 use crate::sync::erased;
-use crate::weaviate::api::calls::{Collection, ObjectRequest, PageRequest};
+use crate::weaviate::api::calls::{Collection, PageRequest};
+use crate::weaviate::client::Client;
+use crate::weaviate::client::confirmations::SameServerEvidence;
 use crate::weaviate::grpc::GrpcClient;
 use crate::weaviate::hints::PASS_GRPC_URL_HINT;
-use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::http::connection::Transport;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts};
@@ -38,13 +35,21 @@ fn evenly_spaced_cursors() -> Vec<Option<ObjectId>> {
         .collect()
 }
 
-impl Client {
+/// The check that gRPC reaches the same server as REST.
+#[derive(Clone, Copy)]
+pub struct GrpcCheck<'a> {
+    pub(in crate::weaviate) client: &'a Client,
+}
+
+impl GrpcCheck<'_> {
     /// Fails if gRPC may be used, but has no address.
-    pub(crate) fn require_grpc_address(&self) -> Result<()> {
-        if self.connection.grpc_url.is_some() || self.transport() == Transport::Rest {
+    pub(crate) fn require_address(self) -> Result<()> {
+        if self.client.http.connection.grpc_url.is_some()
+            || self.client.transport() == Transport::Rest
+        {
             return Ok(());
         }
-        let message = format!("the gRPC address of {} is not known", self.address());
+        let message = format!("the gRPC address of {} is not known", self.client.address());
         Err(Error::new(Kind::Usage, message).with_hint(format!(
             "pass it {PASS_GRPC_URL_HINT}, or use --transport rest"
         )))
@@ -52,24 +57,24 @@ impl Client {
 
     /// Checks that gRPC reaches the same server as REST. Otherwise another server could be read, written or cleared.
     /// Both protocols must return the same first objects. If there are none, the collection is still read over REST.
-    pub async fn confirm_grpc(&self, name: &CollectionName, tenant: &Tenant) -> Result<()> {
-        match self.grpc.get() {
-            Some(grpc) if self.confirmed_grpc_for(name).is_none() => {
-                self.confirm_grpc_is_same_server(grpc, name, tenant).await
+    pub async fn confirm(self, name: &CollectionName, tenant: &Tenant) -> Result<()> {
+        match self.client.grpc.get() {
+            Some(grpc) if self.client.confirmed_grpc_for(name).is_none() => {
+                self.confirm_is_same_server(grpc, name, tenant).await
             }
             _ => Ok(()),
         }
     }
 
-    async fn confirm_grpc_is_same_server(
-        &self,
+    async fn confirm_is_same_server(
+        self,
         grpc: &GrpcClient,
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<()> {
-        let known = &self.confirmations;
+        let known = &self.client.confirmations;
         if let Some(seen) = known.other_server.get() {
-            return Err(self.wrong_grpc_server_error(grpc, seen));
+            return Err(self.wrong_server_error(grpc, seen));
         }
         let seen = match self.compare_first_objects(grpc, name, tenant).await {
             Ok(Some(shown)) => {
@@ -78,54 +83,58 @@ impl Client {
             }
             Ok(None) => format!("it has other objects in `{name}`"),
             Err(error) => {
-                let is_missing = error.message() == self.missing_collection_error(name).message();
+                let is_missing =
+                    error.message() == self.client.http.missing_collection_error(name).message();
                 if !is_missing || !self.rest_still_lists_objects(name, tenant).await {
                     return Err(error);
                 }
                 format!("it has no collection `{name}`")
             }
         };
-        Err(self.wrong_grpc_server_error(grpc, known.other_server.get_or_init(|| seen)))
+        Err(self.wrong_server_error(grpc, known.other_server.get_or_init(|| seen)))
     }
 
     /// True if REST still lists the objects of `tenant`. If so, an earlier refusal was not caused by a deletion or a
     /// deactivation.
-    async fn rest_still_lists_objects(&self, name: &CollectionName, tenant: &Tenant) -> bool {
+    async fn rest_still_lists_objects(self, name: &CollectionName, tenant: &Tenant) -> bool {
         let mut request = first_page_request(name, tenant);
-        erased(self.list_small_rest_page(&mut request))
+        erased(self.client.list_small_rest_page(&mut request))
             .await
             .is_ok()
     }
 
     /// Has `warn` called if a comparison in the middle of a job rules gRPC out, and the job continues over REST.
-    pub(crate) fn on_late_grpc_failure(&self, warn: impl Fn(&Error) + Send + Sync + 'static) {
-        self.confirmations.warn.get_or_init(|| Box::new(warn));
+    pub(crate) fn on_late_failure(self, warn: impl Fn(&Error) + Send + Sync + 'static) {
+        self.client
+            .confirmations
+            .warn
+            .get_or_init(|| Box::new(warn));
     }
 
     /// True if gRPC is connected, but the objects of this collection have not shown yet that it reaches the same server
     /// as REST.
-    pub(crate) fn awaits_grpc_confirmation(&self, name: &CollectionName) -> bool {
-        self.reaches_grpc() && self.confirmed_grpc_for(name).is_none()
+    pub(crate) fn awaits_confirmation(self, name: &CollectionName) -> bool {
+        self.client.reaches_grpc() && self.client.confirmed_grpc_for(name).is_none()
     }
 
     /// Lets a `tenant` that has objects confirm gRPC, if the collection had shown none before. This is tried once.
     /// If gRPC shows other objects, or refuses those that REST lists, the job warns and continues over REST, or fails if
     /// `--transport` demands gRPC. After any other failure it continues over REST.
-    pub(in crate::weaviate) async fn confirm_grpc_late(
-        &self,
+    pub(in crate::weaviate) async fn confirm_late(
+        self,
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<()> {
-        if !self.awaits_grpc_confirmation(name) {
+        if !self.awaits_confirmation(name) {
             return Ok(());
         }
-        let known = &self.confirmations;
+        let known = &self.client.confirmations;
         let mut compared = known.compared_late.lock().await;
-        let is_demanded = self.transport() == Transport::Grpc;
+        let is_demanded = self.client.transport() == Transport::Grpc;
         let has_warned = !is_demanded && known.other_server.get().is_some();
         if !has_warned
             && compared.insert(name.clone())
-            && let Err(error) = erased(self.confirm_grpc(name, tenant)).await
+            && let Err(error) = erased(self.confirm(name, tenant)).await
             && error.reaction() == Reaction::Permanent
             && self.rest_still_lists_objects(name, tenant).await
         {
@@ -142,61 +151,64 @@ impl Client {
     }
 
     /// Called after `bytes` of objects were moved over REST. If gRPC was unreachable, tries it again from time to time.
-    /// It is used only once it shows the same objects as REST. Fails only as [`Client::confirm_grpc_late`] does.
-    pub(in crate::weaviate) async fn retry_grpc_connection_if_due(
-        &self,
+    /// It is used only once it shows the same objects as REST. Fails only as [`GrpcCheck::confirm_late`] does.
+    pub(in crate::weaviate) async fn retry_connection_if_due(
+        self,
         name: &CollectionName,
         tenant: &Tenant,
         bytes: usize,
     ) -> Result<()> {
-        self.confirm_grpc_late(name, tenant).await?;
+        self.confirm_late(name, tenant).await?;
         let due = self
+            .client
             .next_grpc_attempt
             .lock()
             .take_if(|it| it.add_bytes_and_check_due(bytes));
-        let (Some(attempt), Some(address)) = (due, &self.connection.grpc_url) else {
+        let (Some(attempt), Some(address)) = (due, &self.client.http.connection.grpc_url) else {
             return Ok(());
         };
         let began = Instant::now();
         let reach = erased(async {
-            let grpc = self.new_grpc(address, attempt.limit)?;
-            self.check_grpc(&grpc).await?;
-            self.confirm_grpc_is_same_server(&grpc, name, tenant)
+            let grpc = self.client.http.new_grpc(address, attempt.limit)?;
+            self.client.check_grpc(&grpc).await?;
+            self.confirm_is_same_server(&grpc, name, tenant)
                 .await
                 .map(|()| grpc)
         });
         match reach.await {
-            Ok(grpc) => drop(self.grpc.set(grpc.into())),
+            Ok(grpc) => drop(self.client.grpc.set(grpc.into())),
             Err(_) => {
-                *self.next_grpc_attempt.lock() =
+                *self.client.next_grpc_attempt.lock() =
                     Some(attempt.rescheduled_after_failure(began.elapsed()))
             }
         }
         Ok(())
     }
 
-    /// Like [`Client::confirm_grpc`], but compares several positions, and every object must match. It is used if nothing
+    /// Like [`GrpcCheck::confirm`], but compares several positions, and every object must match. It is used if nothing
     /// else is read over REST, so that a copy without some of the objects is detected here. True if gRPC is confirmed
     /// now.
-    pub(in crate::weaviate) async fn confirm_grpc_at_several_cursors(
-        &self,
+    pub(in crate::weaviate) async fn confirm_at_several_cursors(
+        self,
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<bool> {
-        if let Some(grpc) = self.grpc.get()
-            && self.confirmed_grpc_for(name).is_none()
+        if let Some(grpc) = self.client.grpc.get()
+            && self.client.confirmed_grpc_for(name).is_none()
             && self
                 .protocols_agree_at_all_cursors(grpc, name, tenant)
                 .await?
         {
-            self.confirmations.add(name, SameServerEvidence::Objects);
+            self.client
+                .confirmations
+                .add(name, SameServerEvidence::Objects);
         }
-        Ok(self.confirmed_grpc_for(name).is_some())
+        Ok(self.client.confirmed_grpc_for(name).is_some())
     }
 
     /// Compares the first objects of a tenant over gRPC and REST; `None` if they differ.
     async fn compare_first_objects(
-        &self,
+        self,
         grpc: &GrpcClient,
         collection: &CollectionName,
         tenant: &Tenant,
@@ -230,7 +242,7 @@ impl Client {
 
     /// True if there are objects, and both protocols return the same ones at several positions.
     async fn protocols_agree_at_all_cursors(
-        &self,
+        self,
         grpc: &GrpcClient,
         collection: &CollectionName,
         tenant: &Tenant,
@@ -259,7 +271,7 @@ impl Client {
     /// Compares one page over gRPC and REST; `None` if the protocols differ. Repeats the comparison a few times,
     /// because other clients may write at the same time.
     async fn compare_protocols(
-        &self,
+        self,
         grpc: &GrpcClient,
         request: &PageRequest<'_>,
         is_alike: fn(&[KeyWithTimes], &[KeyWithTimes]) -> bool,
@@ -271,8 +283,9 @@ impl Client {
         while tries < TRIES {
             let mut sample = PageRequest { ..request };
             let (listed, found) = tokio::join!(
-                self.list_small_rest_page(&mut sample),
-                self.search_page_over_grpc(grpc, &request, RequestedParts::Keys)
+                self.client.list_small_rest_page(&mut sample),
+                self.client
+                    .search_page_over_grpc(grpc, &request, RequestedParts::Keys)
             );
             match listed.and_then(|listed| Ok((listed, found?))) {
                 // Even this small page may exceed the size limit of the server.
@@ -298,8 +311,9 @@ impl Client {
         }
 
         // gRPC leaves out expired objects, which REST still lists.
-        if matches!(self.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
+        if matches!(self.client.collection(request.collection).await?, Collection::Found(found) if found.has_ttl()?)
             && self
+                .client
                 .search_page_over_grpc(grpc, &request, RequestedParts::Keys)
                 .await?
                 .len()
@@ -308,7 +322,7 @@ impl Client {
             return Ok(Some(SameServerEvidence::Nothing));
         }
 
-        let is_same = self.replication(request.collection).is_some()
+        let is_same = self.client.replication(request.collection).is_some()
             && self.grpc_shows_quorum_version(grpc, &request).await?;
         Ok(is_same.then_some(SameServerEvidence::Objects))
     }
@@ -316,16 +330,17 @@ impl Client {
     /// True if gRPC returns an object with the times that a quorum has. Behind a balancer the two listings may come from
     /// different replicas, of which one is stale.
     async fn grpc_shows_quorum_version(
-        &self,
+        self,
         grpc: &GrpcClient,
         request: &PageRequest<'_>,
     ) -> Result<bool> {
         for (key, times) in times_from_grpc_page(
             &self
+                .client
                 .search_page_over_grpc(grpc, request, RequestedParts::Keys)
                 .await?,
         ) {
-            if self.times(request.collection, &key).await? == Some(times) {
+            if self.client.times(request.collection, &key).await? == Some(times) {
                 return Ok(true);
             }
         }
@@ -333,56 +348,20 @@ impl Client {
     }
 
     /// The error for gRPC that belongs to another server. `seen` tells how that was detected.
-    pub(in crate::weaviate) fn wrong_grpc_server_error(
-        &self,
-        grpc: &GrpcClient,
-        seen: &str,
-    ) -> Error {
+    pub(in crate::weaviate) fn wrong_server_error(self, grpc: &GrpcClient, seen: &str) -> Error {
         let message = format!(
             "gRPC at {} belongs to another server than {}: {seen}",
             grpc.address(),
-            self.address()
+            self.client.address()
         );
-        self.refusal_error(message).with_hint(format!(
+        self.client.http.refusal_error(message).with_hint(format!(
             "pass the gRPC address of this server {PASS_GRPC_URL_HINT}, or use --transport rest"
         ))
     }
 
-    /// The times of an object over REST; `None` if the object or its tenant does not exist.
-    pub async fn times(&self, name: &CollectionName, key: &Key) -> Result<Option<Times>> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Shown {
-            creation_time_unix: i64,
-            last_update_time_unix: i64,
-        }
-        let request = ObjectRequest::for_timestamps(name, key);
-        if self.replication(name).is_some() {
-            return match self.fetch_newest_object(request).await {
-                Ok(Some(body)) => Ok(Some(
-                    RestPage::parse_single_object(body, &key.tenant)?.times(0),
-                )),
-                Err(error) if error.is_transient() || error.kind() == Kind::Unauthorised => {
-                    Err(error)
-                }
-                // Its tenant is inactive.
-                _ => Ok(None),
-            };
-        }
-        let reply = self.get(&request.path("")).await?;
-        if let StatusCode::NOT_FOUND | StatusCode::UNPROCESSABLE_ENTITY = reply.status {
-            return Ok(None);
-        }
-        let shown: Shown = self.parse("show an object", &reply)?;
-        Ok(Some(Times {
-            created: shown.creation_time_unix,
-            updated: shown.last_update_time_unix,
-        }))
-    }
-
     /// The times of an object over gRPC; `None` if it does not exist or has expired.
     pub(in crate::weaviate) async fn times_over_grpc(
-        &self,
+        self,
         grpc: &GrpcClient,
         name: &CollectionName,
         key: &Key,
@@ -395,6 +374,7 @@ impl Client {
             limit: 1,
         };
         let found = self
+            .client
             .search_page_over_grpc(grpc, &request, RequestedParts::Keys)
             .await?;
         let is_it = found.len() > 0 && found.key(0) == key;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use serde::Deserialize;
 
 use crate::error::{Error, Remedy, Result};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 /// The values of `OPERATIONAL_MODE` under which a node refuses every write.
 pub(in crate::weaviate) const READ_ONLY_MODES: [&str; 2] = ["ReadOnly", "ScaleOut"];
@@ -30,7 +30,7 @@ impl Client {
         struct Nodes {
             nodes: Vec<Node>,
         }
-        let has_refused = self.shared.has_refused_health.load(Ordering::Relaxed);
+        let has_refused = self.http.shared.has_refused_health.load(Ordering::Relaxed);
         // From 1.38.24 and 1.39.14 on, gRPC is healthy in every mode. A gateway that hides the nodes must not stop a job
         // that has no other sign of the mode.
         let has_no_sign = self.reaches_grpc() && !has_refused;

@@ -9,8 +9,7 @@ use serde::Deserialize;
 use crate::error::{AdvisedOption, Error, Kind, Reaction, Result};
 use crate::model::{CollectionName, Definition, matches_glob};
 use crate::weaviate::Capability;
-use crate::weaviate::hints::{KEY_HINT, TOKEN_FILE_HINT};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 /// A tenant name that is unlikely to match any pattern in a permission.
 const UNMATCHED_TENANT_NAME: &str = "ELYSIACTL_no_such_tenant";
@@ -20,54 +19,30 @@ const UNMATCHED_COLLECTION_NAME: &str = "ELYSIACTL_no_such_collection";
 
 const READ_COLLECTIONS: &str = "read_collections";
 
-impl Client {
-    /// The hint for credentials that the server has refused with the words `said`.
-    pub(in crate::weaviate) fn credentials_hint(&self, said: &str) -> String {
-        if self.sends_key() {
-            KEY_HINT.to_owned()
-        } else if said.contains("[OIDC]") {
-            format!(
-                "no key was sent, and the server accepts only OIDC; pass {TOKEN_FILE_HINT}, or set `api_key_command` in a profile"
-            )
-        } else {
-            format!("no key was sent; {KEY_HINT}")
-        }
-    }
+/// The checks of what the key may see and do.
+#[derive(Clone, Copy)]
+pub struct PermissionChecks<'a> {
+    pub(in crate::weaviate) client: &'a Client,
+}
 
-    /// The hint for a request that the server does not allow.
-    pub(in crate::weaviate) fn permissions_hint(&self) -> String {
-        self.hint_to_grant("the permissions listed in `elysiactl help -k permissions`")
-    }
-
-    fn hint_to_grant(&self, permissions: &str) -> String {
-        if self.sends_key() {
-            format!("grant the key {permissions}")
-        } else {
-            self.credentials_hint("")
-        }
-    }
-
-    fn sends_key(&self) -> bool {
-        let mut headers = self.connection.headers.iter();
-        self.key().is_some() || headers.any(|(name, _)| name.eq_ignore_ascii_case("authorization"))
-    }
-
+impl PermissionChecks<'_> {
     /// Like [`Client::collections`], for callers that would take an empty list for an empty server. Fails if the server
     /// hides its collections because no key was sent.
-    pub(crate) async fn collections_unless_hidden(&self) -> Result<Vec<Definition>> {
-        let listed = self.collections().await;
+    pub(crate) async fn collections_unless_hidden(self) -> Result<Vec<Definition>> {
+        let listed = self.client.collections().await;
         let may_hide = match &listed {
             Ok(all) => all.is_empty(),
             // Weaviate 1.28 sends an empty reply in the place of the list.
             Err(error) => error.reaction() == Reaction::Suspect,
         };
-        if may_hide && !self.sends_key() {
+        if may_hide && !self.client.http.sends_key() {
             match self
+                .client
                 .get(&format!("schema/{UNMATCHED_COLLECTION_NAME}"))
                 .await
             {
                 Err(error) if error.kind() == Kind::Unauthorised => {
-                    let address = self.address();
+                    let address = self.client.address();
                     let message =
                         format!("{address} hides its collections from callers without a key");
                     return Err(Error::new(Kind::Unauthorised, message).with_hint_of(&error));
@@ -79,9 +54,10 @@ impl Client {
     }
 
     /// Refuses a key without permission to read all tenants, because its list of tenants may be incomplete or empty.
-    pub async fn check_sees_tenants(&self, name: &CollectionName) -> Result<()> {
+    pub async fn check_sees_tenants(self, name: &CollectionName) -> Result<()> {
         // The tenant does not exist, or the server does not support the request (1.27, which has no roles either).
         let asked = self
+            .client
             .get(&format!("schema/{name}/tenants/{UNMATCHED_TENANT_NAME}"))
             .await;
         asked.map(drop).map_err(|error| match error.kind() {
@@ -90,7 +66,9 @@ impl Client {
                 format!("the key has no permission to see all tenants of `{name}`: {error}"),
             )
             .with_hint(
-                self.hint_to_grant("read_tenants on all tenants, or select tenants with --tenant"),
+                self.client
+                    .http
+                    .hint_to_grant("read_tenants on all tenants, or select tenants with --tenant"),
             )
             .advising(&[AdvisedOption::Tenant]),
             _ => error,
@@ -98,13 +76,13 @@ impl Client {
     }
 
     /// Refuses a key without permission to read the objects of a collection, whether the collection exists or not.
-    pub async fn check_reads_objects(&self, name: &CollectionName) -> Result<()> {
+    pub async fn check_reads_objects(self, name: &CollectionName) -> Result<()> {
         let path = format!("objects?class={name}&limit=0");
-        self.get(&path).await.map(drop)
+        self.client.get(&path).await.map(drop)
     }
 
     /// True if the key may read every alias of the collection, as far as the server reports its permissions.
-    pub async fn sees_aliases(&self, name: &CollectionName) -> Result<bool> {
+    pub async fn sees_aliases(self, name: &CollectionName) -> Result<bool> {
         Ok(self
             .collections_with_hidden_aliases(&[name])
             .await?
@@ -113,14 +91,16 @@ impl Client {
 
     /// Those of the collections of which the key may not read every alias, as far as the server reports its permissions.
     pub(crate) async fn collections_with_hidden_aliases(
-        &self,
+        self,
         names: &[&CollectionName],
     ) -> Result<Vec<CollectionName>> {
-        if names.is_empty() || !self.has_aliases().await? {
+        if names.is_empty() || !self.client.aliases().are_supported().await? {
             return Ok(Vec::new());
         }
-        let known = &self.answers;
-        if self.is_successor && known.has_no_roles.load(Relaxed) && !known.are_doubted.load(Relaxed)
+        let known = &self.client.answers;
+        if self.client.is_successor
+            && known.has_no_roles.load(Relaxed)
+            && !known.are_doubted.load(Relaxed)
         {
             return Ok(Vec::new());
         }
@@ -133,8 +113,8 @@ impl Client {
     }
 
     /// True if the server reports that the key may read only some collections.
-    pub(crate) async fn may_hide_collections(&self) -> Result<bool> {
-        if self.key().is_none() {
+    pub(crate) async fn may_hide_collections(self) -> Result<bool> {
+        if self.client.http.key().is_none() {
             return Ok(false);
         }
         let rights = self.permissions_of_key().await?;
@@ -144,11 +124,13 @@ impl Client {
 
     /// The actions that the server's report of the key's permissions rules out for a collection. Empty in case of doubt.
     pub(crate) async fn actions_denied_to_key(
-        &self,
+        self,
         name: &str,
         actions: &[&'static str],
     ) -> Result<Vec<&'static str>> {
-        if self.key().is_none() || !Capability::CurrentPermissions.is_in(self.version()) {
+        if self.client.http.key().is_none()
+            || !Capability::CurrentPermissions.is_in(self.client.version())
+        {
             return Ok(Vec::new());
         }
         let rights = self.permissions_of_key().await?;
@@ -161,8 +143,8 @@ impl Client {
     }
 
     /// The permissions of all roles of the key; none on a server without roles.
-    async fn permissions_of_key(&self) -> Result<Vec<Right>> {
-        let reply = match self.get("users/own-info").await {
+    async fn permissions_of_key(self) -> Result<Vec<Right>> {
+        let reply = match self.client.get("users/own-info").await {
             Ok(reply) if reply.status == StatusCode::OK => reply,
             Err(error) if error.is_transient() => return Err(error),
             _ => return Ok(Vec::new()),
@@ -170,25 +152,6 @@ impl Client {
         let own_info = serde_json::from_slice::<OwnInfo>(&reply.body).unwrap_or_default();
         let roles = own_info.roles.into_iter().flatten();
         Ok(roles.flat_map(|role| role.permissions).collect())
-    }
-
-    /// The error for a refused count. GraphQL reports it in a reply with status 200.
-    pub(in crate::weaviate) fn count_refused_error(&self, name: &str, said: &str) -> Error {
-        let message = format!("{} cannot count `{name}`: {said}", self.address());
-        // The server's texts if a node is down.
-        const NODE_DOWN_TEXTS: [&str; 3] = [
-            "no read replica found",
-            "leader not found",
-            "resolve node name",
-        ];
-        if NODE_DOWN_TEXTS.iter().any(|words| said.contains(words)) {
-            return Error::transient(message);
-        }
-        if said.contains("authorization, forbidden action") {
-            Error::new(Kind::Unauthorised, message).with_hint(self.permissions_hint())
-        } else {
-            self.refusal_error(message)
-        }
     }
 }
 

@@ -26,7 +26,7 @@ use serde::Deserialize;
 
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::sync::erased;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 /// A lower bound for the duration of a restart. No node restarts and answers again within this time.
 const SHORTEST_RESTART: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ impl Client {
 
     /// Implements [`Client::check_ready`]. Remembers that the server was ready until the next transient failure.
     pub(in crate::weaviate) async fn check_and_cache_ready(&self) -> Result<()> {
-        let asked = self.get_unchecked(".well-known/ready");
+        let asked = self.http.get_unchecked(".well-known/ready");
         let is_ready = match asked.await?.status {
             StatusCode::SERVICE_UNAVAILABLE => self.are_all_nodes_loaded().await,
             StatusCode::NOT_FOUND => self.expect_gateway_route().await.map(|()| true)?,
@@ -76,7 +76,7 @@ impl Client {
 
     /// True if the server has several nodes, and one of them answers and is not ready.
     async fn has_loading_node(&self) -> bool {
-        let known = &self.shared.readiness;
+        let known = &self.http.shared.readiness;
         let is_recent = known
             .all_ready
             .lock()
@@ -97,10 +97,11 @@ impl Client {
     /// Fetches the states of the nodes. `None` if the request fails, for example because the key lacks the permission
     /// or the server does not support it.
     async fn fetch_cluster_statistics(&self) -> Option<Statistics> {
-        let asked = self.get_unchecked("cluster/statistics");
+        let asked = self.http.get_unchecked("cluster/statistics");
         let reply = asked.await.ok()?;
         if reply.status == StatusCode::FORBIDDEN {
-            self.shared
+            self.http
+                .shared
                 .readiness
                 .are_statistics_hidden
                 .store(true, Ordering::Relaxed);
@@ -112,14 +113,14 @@ impl Client {
     /// Fails if the request for the server's version gets status 404, which means that a gateway has lost its route. A
     /// gateway need not pass on the request for readiness, but every command has asked for the version.
     async fn expect_gateway_route(&self) -> Result<()> {
-        let asked = self.get_unchecked("meta");
+        let asked = self.http.get_unchecked("meta");
         let reply = asked.await?;
         if reply.status != StatusCode::NOT_FOUND {
             return Ok(());
         }
         self.is_known_ready.store(false, Ordering::Relaxed);
         self.answers.are_doubted.store(true, Ordering::Relaxed);
-        Err(self.missing_route_error(&reply))
+        Err(self.http.missing_route_error(&reply))
     }
 
     /// True if all nodes report that their collections are loaded.
@@ -149,7 +150,7 @@ impl Client {
                 return error;
             }
             if error.kind() == Kind::Unauthorised {
-                return self.transient_if_key_renewable(error).await;
+                return self.http.transient_if_key_renewable(error).await;
             }
             let ready = self.fail_if_any_node_loading(error.message()).await;
             ready.err().unwrap_or(error)

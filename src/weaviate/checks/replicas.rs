@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::error::{Error, Remedy, Result};
 use crate::model::CollectionName;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 const START_NODE_HINT: &str = "start the node, or pass --allow-degraded to continue without it";
 

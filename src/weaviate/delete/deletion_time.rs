@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::error::Result;
 use crate::model::{CollectionName, Key};
 use crate::weaviate::api::calls::PageRequest;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::replicas::options::ConsistencyLevel;
 
 /// The time stamp that a deletion must carry, and the objects that it must spare, from a check just before it is sent.

@@ -19,7 +19,7 @@ use crate::model::{CollectionName, Key, Tenant, Times};
 use crate::pipe::{Appetite, Applied, Page, Portion, Reject, Sink, Suspicion, TimeOuts};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 
 /// The number of objects whose times are asked for at the same time.
@@ -256,7 +256,10 @@ impl CollectionEraser {
             .await?;
         if reply.server_message().contains("tenant not found") {
             // The tenant was deleted in the meantime, and its objects too, unless the server has not loaded it yet.
-            let refused = self.client.unexpected_reply_error("delete a batch", &reply);
+            let refused = self
+                .client
+                .http
+                .unexpected_reply_error("delete a batch", &reply);
             let believed = self.client.reclassify_error_by_server_state(refused).await;
             return if believed.is_transient() {
                 Err(believed)
@@ -335,9 +338,17 @@ impl Sink for CollectionEraser {
                     return Err(error);
                 }
                 let deleted = self.delete_singly(batch).await;
-                self.client.explain_read_only(&self.name, deleted).await?;
+                self.client
+                    .shards()
+                    .explain_read_only(&self.name, deleted)
+                    .await?;
             }
-            done => self.client.explain_read_only(&self.name, done).await?,
+            done => {
+                self.client
+                    .shards()
+                    .explain_read_only(&self.name, done)
+                    .await?
+            }
         }
 
         let rejects: Vec<Reject> = batch

@@ -23,7 +23,7 @@ mod exchange;
 mod network;
 mod pending;
 mod refusal;
-mod status;
+pub(super) mod status;
 mod tunnel;
 
 use compression::AdaptiveCompression;
@@ -52,7 +52,7 @@ fn max_reply_size(limit: Option<u64>) -> usize {
 
 /// A client for the server's gRPC port, with separate connections for reads and for writes.
 pub(super) struct GrpcClient {
-    address: String,
+    pub address: String,
     reads: ConnectionPool,
     writes: ConnectionPool,
     limit: usize,
@@ -66,7 +66,7 @@ pub(super) struct GrpcClient {
     /// The tunnel through the proxy, for cases that reqwest does not support.
     tunnel: Option<Tunnel>,
     /// True from a call that has got no answer to the next one that succeeds.
-    is_failing: AtomicBool,
+    pub is_failing: AtomicBool,
 }
 
 /// The gRPC methods that are used.
@@ -99,7 +99,7 @@ impl Method {
         }
     }
 
-    const fn timeout_kind(self) -> TimeoutKind {
+    pub(super) const fn timeout_kind(self) -> TimeoutKind {
         match self {
             Method::Health | Method::Search | Method::Aggregate | Method::TenantsGet => {
                 TimeoutKind::Read
@@ -209,7 +209,7 @@ impl GrpcClient {
         self.start_call_within(method, message, key, CallBounds::of(CallSize::Any))
     }
 
-    fn start_call_within(
+    pub fn start_call_within(
         &self,
         method: Method,
         message: Bytes,
@@ -309,9 +309,9 @@ mod tests {
         let calls = join_all((0..8).map(|_| client.get("meta"))).await;
         assert!(calls.iter().all(Result::is_ok));
         std::fs::write(&path, "").unwrap();
-        assert!(client.key.renew(Some("old")).await);
-        assert_eq!(client.key().as_deref(), Some("new"));
-        assert!(!client.key.renew(Some("new")).await);
+        assert!(client.http.key.renew(Some("old")).await);
+        assert_eq!(client.http.key().as_deref(), Some("new"));
+        assert!(!client.http.key.renew(Some("new")).await);
     }
 
     #[tokio::test]

@@ -8,14 +8,14 @@ use crate::error::{Error, Kind, Reaction};
 use crate::weaviate::grpc::GrpcClient;
 use crate::weaviate::grpc::status::{gateway_status, is_too_large, is_unauthorised, rate_limit_in};
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
+use crate::weaviate::http::Http;
 use crate::weaviate::http::certificates;
-use crate::weaviate::http::client::Client;
 use crate::weaviate::http::reply::parse_retry_after;
 use crate::weaviate::http::text::{is_read_only, sanitize_and_truncate};
 use crate::weaviate::http::tls::TlsProblem;
 use crate::weaviate::http::web_page::FIREWALL_HINT;
 
-impl Client {
+impl Http {
     /// Converts the status of a failed gRPC call to an error, by its code. Where the server uses the same code for
     /// everything, the text decides.
     pub(in crate::weaviate) fn grpc_status_to_error(
@@ -140,13 +140,14 @@ mod tests {
 
     use super::*;
     use crate::weaviate::Role;
+    use crate::weaviate::client::Client;
     use crate::weaviate::http::connection::Connection;
 
     fn meaning(status: Status) -> Error {
         let connection = Connection::to("http://localhost:1");
         let client = Client::new(&connection, Role::Source).unwrap();
         let grpc = GrpcClient::new(&connection, "http://localhost:2", None).unwrap();
-        client.grpc_status_to_error(&grpc, &status)
+        client.http.grpc_status_to_error(&grpc, &status)
     }
 
     #[test]

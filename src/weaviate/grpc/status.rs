@@ -31,7 +31,7 @@ pub(super) fn rate_limit_in(status: &Status) -> Option<RateLimitSignal> {
 }
 
 /// True if the call has not reached the server, or has got no answer in time.
-pub(super) fn is_unanswered(status: &Status) -> bool {
+pub(in crate::weaviate) fn is_unanswered(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded)
         && gateway_status(status) != Some(429)
 }

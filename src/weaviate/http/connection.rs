@@ -28,7 +28,7 @@ const STREAM_WINDOW: u32 = 16 << 20;
 /// The receive window of all replies on a connection together, in bytes.
 const CONNECTION_WINDOW: u32 = 64 << 20;
 /// How long an unused connection for REST is kept. The server closes it after 10 s.
-pub(super) const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(8);
+pub(in crate::weaviate) const IDLE_CONNECTION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The address of a server and all connection settings. Secrets are printed as `[REDACTED]`.
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::Result;
 use crate::sync::Mutex;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::index::kinds::CollectionIndexSettings;
 use crate::weaviate::index::outages::Uptime;
 
@@ -52,7 +52,7 @@ impl BatchFlushes {
         if let Some(uptime) = known {
             return uptime;
         }
-        let uptime = client.uptime_if_shown().await;
+        let uptime = client.indexes().uptime_if_shown().await;
         self.uptime.lock().get_or_insert(uptime).clone()
     }
 
@@ -61,7 +61,7 @@ impl BatchFlushes {
         &self,
         client: &Client,
     ) -> Result<Option<Uptime>> {
-        let uptime = client.cluster_restart_state().await?;
+        let uptime = client.indexes().cluster_restart_state().await?;
         if uptime.is_some() {
             *self.uptime.lock() = Some(uptime.clone());
         }

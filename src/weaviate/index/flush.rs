@@ -10,9 +10,10 @@ use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId, Tenant};
 use crate::sync::Mutex;
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::client::Client;
 use crate::weaviate::delete::eraser::is_closed;
-use crate::weaviate::http::client::Client;
 use crate::weaviate::http::text::is_read_only;
+use crate::weaviate::index::IndexCalls;
 
 /// How many ids a request needs for each of several shards, so that every shard gets at least one of them. A shard is
 /// then missed once in a million times.
@@ -62,19 +63,19 @@ struct Flush<'a> {
     enough: usize,
 }
 
-impl Client {
+impl IndexCalls<'_> {
     /// Flushes the shards of a tenant that hold the `known` objects. If none are known, or the server does not match
     /// them all, it lists other objects once and flushes every shard. False if those do not match either, or if the key
     /// or the state of a shard does not allow a flush.
-    pub(crate) async fn flush_index_logs(
-        &self,
+    pub(crate) async fn flush_logs(
+        self,
         name: &CollectionName,
         tenant: &Tenant,
         shards: u32,
         known: &[ObjectId],
     ) -> Result<bool> {
         let flush = Flush {
-            client: self,
+            client: self.client,
             name,
             tenant,
             enough: ids_to_reach(shards),
@@ -87,7 +88,7 @@ impl Client {
                 Ok(true)
             }
             // A proxy may refuse the method.
-            Err(error) if error.kind() == self.role().refused() => Ok(false),
+            Err(error) if error.kind() == self.client.role().refused() => Ok(false),
             flushed => flushed,
         }
     }
@@ -110,7 +111,12 @@ impl Flush<'_> {
     /// Lists at least the `wanted` number of keys, or all of a smaller tenant.
     async fn list(&self, wanted: usize) -> Result<Vec<Key>> {
         let limit = u32::try_from(wanted).unwrap_or(u32::MAX);
-        match self.client.first_keys(self.name, self.tenant, limit).await {
+        match self
+            .client
+            .indexes()
+            .first_keys(self.name, self.tenant, limit)
+            .await
+        {
             Err(error) if error.reaction() == Reaction::TooLarge => {}
             listed => return listed,
         }
@@ -147,6 +153,7 @@ impl Flush<'_> {
             let spellings = some.iter().flat_map(|id| id.spellings()).collect();
             let results = self
                 .client
+                .indexes()
                 .send_deletion_by_ids(self.name, self.tenant, spellings, true)
                 .await?;
             if (1..some.len()).contains(&results.limit) {

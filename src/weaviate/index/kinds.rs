@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::model::{DataType, Definition};
 use crate::weaviate::api::schema::{dropped_vectors, unindexed_vectors};
 use crate::weaviate::capabilities::Capability;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 /// The default of `flatSearchCutoff`.
 const DEFAULT_FLAT_SEARCH_CUTOFF: u64 = 40_000;

@@ -5,6 +5,8 @@
 //! and no search finds it (1.27 to 1.40). Only a change of a vector or of a coordinate, or a deletion, makes the server
 //! index the whole object again. A *nudge* is the smallest such change: the lowest bit of one number.
 
+use crate::weaviate::client::Client;
+
 pub(in crate::weaviate) mod batch_flushes;
 pub(in crate::weaviate) mod doubts;
 pub(in crate::weaviate) mod flush;
@@ -15,3 +17,9 @@ pub(in crate::weaviate) mod quantizers;
 pub(in crate::weaviate) mod reindexer;
 pub(in crate::weaviate) mod search;
 pub(in crate::weaviate) mod state;
+
+/// The calls that search, inspect, flush and repair indexes.
+#[derive(Clone, Copy)]
+pub struct IndexCalls<'a> {
+    pub(in crate::weaviate) client: &'a Client,
+}

@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::model::{CollectionName, Definition, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::capabilities::Capability;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::index::kinds::{CollectionIndexSettings, Index, TrainableQuantizer};
 use crate::weaviate::index::points::ObjectEmbeddings;
 use crate::weaviate::index::state::ShardIndexes;

@@ -22,7 +22,7 @@ use crate::pipe::Walk;
 use crate::sync::Mutex;
 use crate::weaviate::api::calls::ObjectRequest;
 use crate::weaviate::checks::replicas::is_replica_down;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::index::batch_flushes::BatchFlushes;
 use crate::weaviate::index::doubts::Doubts;
@@ -244,7 +244,12 @@ impl Reindexer {
         let are_up = match members.starting_node_name() {
             Some(node) => client.fail_unless_degraded_allowed(format!("`{node}` is starting")),
             None if members.are_all_up() => Ok(()),
-            None => client.expect_all_replicas_up(&self.name, tenant).await,
+            None => {
+                client
+                    .indexes()
+                    .expect_all_replicas_up(&self.name, tenant)
+                    .await
+            }
         };
         let mut doubts = self.doubts.lock();
         let before = doubts.outages.clone();
@@ -254,7 +259,7 @@ impl Reindexer {
         let count = doubts.outages.record_observation(NodeObservation {
             starts: members.log_indexes_at_startup(),
             entries: members.raft_commit_index().unwrap_or(0),
-            own_changes: client.shared.schema_changes.load(Ordering::Relaxed),
+            own_changes: client.http.shared.schema_changes.load(Ordering::Relaxed),
             is_replica_down: are_up.as_ref().is_err_and(is_replica_down),
         });
         if doubts.outages != before {
@@ -308,6 +313,7 @@ impl Reindexer {
     ) -> Result<BTreeMap<Key, Error>> {
         // A replica that is down would still lack these objects in its indexes afterwards.
         self.client
+            .indexes()
             .expect_all_replicas_up(&self.name, &keys[0].tenant)
             .await?;
 
@@ -483,7 +489,9 @@ impl Reindexer {
         );
         let sent = reply.await.and_then(|reply| match reply.status {
             StatusCode::NO_CONTENT | StatusCode::NOT_FOUND => Ok(()),
-            _ => Err(client.unexpected_reply_error("index an object again", &reply)),
+            _ => Err(client
+                .http
+                .unexpected_reply_error("index an object again", &reply)),
         });
         if sent
             .as_ref()
@@ -491,7 +499,7 @@ impl Reindexer {
         {
             Box::pin(self.replace_deleted_entry_points(points)).await;
         }
-        client.explain_read_only(name, sent).await
+        client.shards().explain_read_only(name, sent).await
     }
 
     /// Searches the indexes of an object, so that they replace a deleted entry point. An HNSW index that was emptied
@@ -501,7 +509,7 @@ impl Reindexer {
         &self,
         points: &ObjectEmbeddings,
     ) {
-        for node in self.client.replica_search_clients(&self.name) {
+        for node in self.client.indexes().replica_search_clients(&self.name) {
             for (index, near) in &points.values {
                 let query = IndexQuery {
                     collection: &self.name,
@@ -513,7 +521,7 @@ impl Reindexer {
                     with_distances: false,
                 };
                 // The caller reports the failure of the write, and repeats it.
-                let _ = node.search_index(query).await;
+                let _ = node.indexes().search(query).await;
             }
         }
     }

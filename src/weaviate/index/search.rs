@@ -6,10 +6,11 @@ use serde_json::{Value, json};
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, ObjectId, Tenant};
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::client::Client;
 use crate::weaviate::grpc::Method as GrpcMethod;
 use crate::weaviate::hints::CHECK_GRPC_URL_HINT;
-use crate::weaviate::http::client::Client;
 use crate::weaviate::http::throttle::TOO_MANY_QUERIES;
+use crate::weaviate::index::IndexCalls;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::points::Embedding;
 use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_filter};
@@ -136,14 +137,18 @@ impl IndexQuery<'_> {
     }
 }
 
-impl Client {
+impl<'a> IndexCalls<'a> {
     /// The objects that a search finds, the nearest first. The reaction is [`Reaction::Forbidden`] if the server
     /// answers no searches for this client.
-    pub(crate) async fn search_index(&self, query: IndexQuery<'_>) -> Result<Vec<Hit>> {
-        self.confirm_grpc_late(query.collection, query.tenant)
+    pub(crate) async fn search(self, query: IndexQuery<'_>) -> Result<Vec<Hit>> {
+        self.client
+            .grpc_check()
+            .confirm_late(query.collection, query.tenant)
             .await?;
-        if let Some(grpc) = self.confirmed_grpc_for(query.collection) {
-            let reply = self.call(grpc, GrpcMethod::Search, query.encode_search_request());
+        if let Some(grpc) = self.client.confirmed_grpc_for(query.collection) {
+            let reply = self
+                .client
+                .call(grpc, GrpcMethod::Search, query.encode_search_request());
             let page = GrpcSearchPage::parse(reply.await?, query.tenant)?;
             let hit = |at| Hit {
                 id: page.key(at).id,
@@ -152,9 +157,11 @@ impl Client {
             return Ok((0..page.len()).map(hit).collect());
         }
 
-        let reply = self.graphql(&query.graphql()).await?;
+        let reply = self.client.graphql(&query.graphql()).await?;
         if reply.status.is_client_error() {
             return Err(self
+                .client
+                .http
                 .unexpected_reply_error("search", &reply)
                 .with_reaction(Reaction::Forbidden)
                 .with_hint(format!(
@@ -162,18 +169,20 @@ impl Client {
                 )));
         }
 
-        let value: Value = self.parse("search", &reply)?;
+        let value: Value = self.client.parse("search", &reply)?;
         if let Some(said) = value.pointer("/errors/0/message").and_then(Value::as_str) {
-            let address = self.address();
+            let address = self.client.address();
             let name = query.collection;
             let message = format!("{address} cannot search `{name}`: {said}");
             let error = if said == TOO_MANY_QUERIES {
                 Error::transient(message).of_request_limit(true)
             } else {
-                self.refusal_error(message)
+                self.client
+                    .http
+                    .refusal_error(message)
                     .with_reaction(reaction_to_search_error(said))
             };
-            return Err(self.reclassify_error_by_server_state(error).await);
+            return Err(self.client.reclassify_error_by_server_state(error).await);
         }
 
         let hit = |it: &Value| {
@@ -185,34 +194,38 @@ impl Client {
         };
         let found = value.pointer("/data/Get/found").and_then(Value::as_array);
         let hits = found.and_then(|found| found.iter().map(hit).collect());
-        hits.ok_or_else(|| self.unexpected_reply_error("search", &reply))
+        hits.ok_or_else(|| self.client.http.unexpected_reply_error("search", &reply))
     }
 
-    /// This client, and that of each given node if the collection has replicas.
-    pub(crate) fn replica_search_clients(&self, name: &CollectionName) -> Vec<&Client> {
-        let mut clients = vec![self];
-        if self.replication(name).is_some() {
-            clients.extend(&self.nodes);
+    /// The client, and that of each given node if the collection has replicas.
+    pub(crate) fn replica_search_clients(self, name: &CollectionName) -> Vec<&'a Client> {
+        let mut clients = vec![self.client];
+        if self.client.replication(name).is_some() {
+            clients.extend(&self.client.nodes);
         }
         clients
     }
 
-    /// True if the collection has more replicas than this client has addresses of nodes.
-    pub(crate) fn has_unsearchable_replicas(&self, name: &CollectionName) -> bool {
-        self.replication(name)
-            .is_some_and(|it| self.nodes.len() < it.factor)
+    /// True if the collection has more replicas than the client has addresses of nodes.
+    pub(crate) fn has_unsearchable_replicas(self, name: &CollectionName) -> bool {
+        self.client
+            .replication(name)
+            .is_some_and(|it| self.client.nodes.len() < it.factor)
     }
 
-    /// Like [`Client::search_index`] at one of [`Client::replica_search_clients`]; `None` if it is a node that may be down.
-    pub(crate) async fn search_index_at_node(
-        &self,
+    /// Like [`IndexCalls::search`] at one of [`IndexCalls::replica_search_clients`]; `None` if it is a node that may be
+    /// down.
+    pub(crate) async fn search_at_node(
+        self,
         node: &Client,
         query: IndexQuery<'_>,
     ) -> Result<Option<Vec<Hit>>> {
-        if std::ptr::eq(self, node) {
-            return self.search_index(query).await.map(Some);
+        if std::ptr::eq(self.client, node) {
+            return self.search(query).await.map(Some);
         }
-        self.tolerate_down_node(|| node.search_index(query)).await
+        self.client
+            .tolerate_down_node(|| node.indexes().search(query))
+            .await
     }
 }
 

@@ -10,13 +10,12 @@ use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
 use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
-use crate::weaviate::http::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
+use crate::weaviate::index::IndexCalls;
 use crate::weaviate::index::kinds::Index;
 use crate::weaviate::index::outages::Uptime;
 use crate::weaviate::index::points::Embedding;
 use crate::weaviate::index::search::IndexQuery;
-use crate::weaviate::replicas::options::ConsistencyLevel;
 
 /// How often the server is asked for an uptime that a job can do without. There is no pause between the requests.
 const MAX_UPTIME_REQUESTS: usize = 3;
@@ -64,11 +63,11 @@ pub(super) struct DeletionCounts {
     pub limit: usize,
 }
 
-impl Client {
+impl IndexCalls<'_> {
     /// The state of the cluster by which a later call detects a restart. `None` if the server does not tell this key,
     /// or if a node is down.
-    pub(crate) async fn cluster_restart_state(&self) -> Result<Option<Uptime>> {
-        let members = self.members().await?;
+    pub(crate) async fn cluster_restart_state(self) -> Result<Option<Uptime>> {
+        let members = self.client.members().await?;
         let term = members.raft_term();
         Ok(members.are_all_up().then(|| Uptime {
             starts: members.log_indexes_at_startup().into_iter().collect(),
@@ -82,9 +81,9 @@ impl Client {
         }))
     }
 
-    /// Like [`Client::cluster_restart_state`], but `None` also if the request keeps failing, as it may behind a gateway
+    /// Like [`IndexCalls::cluster_restart_state`], but `None` also if the request keeps failing, as it may behind a gateway
     /// that passes on only some paths.
-    pub(crate) async fn uptime_if_shown(&self) -> Option<Uptime> {
+    pub(crate) async fn uptime_if_shown(self) -> Option<Uptime> {
         for _ in 0..MAX_UPTIME_REQUESTS {
             match self.cluster_restart_state().await {
                 Ok(uptime) => return uptime,
@@ -97,25 +96,30 @@ impl Client {
 
     /// Every replica of every active shard; `None` if the server does not show them to this API key.
     pub(crate) async fn shard_index_states(
-        &self,
+        self,
         name: &CollectionName,
     ) -> Result<Option<Vec<ShardIndexes>>> {
         let all = self.fetch_shard_index_states(name, None).await?;
         let names = BTreeSet::from_iter(all.iter().flatten().map(|it| it.name.as_str()));
-        self.tenant_lists.remember_shard_count(name, names.len());
+        self.client
+            .tenant_lists
+            .remember_shard_count(name, names.len());
         Ok(all)
     }
 
-    /// Like [`Client::shard_index_states`], for the shards of these tenants.
+    /// Like [`IndexCalls::shard_index_states`], for the shards of these tenants.
     pub(crate) async fn shard_index_states_of(
-        &self,
+        self,
         name: &CollectionName,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
         if tenants.contains(&Tenant::NONE) {
             return self.shard_index_states(name).await;
         }
-        if self.is_request_per_shard_cheaper(name, tenants.len())
+        if self
+            .client
+            .tenants()
+            .is_request_per_shard_cheaper(name, tenants.len())
             && let Some(shards) = Box::pin(self.shard_index_states_by_name(name, tenants)).await?
         {
             return Ok(Some(shards));
@@ -129,7 +133,7 @@ impl Client {
 
     /// Asks for the shard of each tenant by its name. `None` if one is not shown, or if a node ignores the name (1.30).
     async fn shard_index_states_by_name(
-        &self,
+        self,
         name: &CollectionName,
         tenants: &BTreeSet<Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
@@ -147,7 +151,7 @@ impl Client {
                     return Ok(None);
                 };
                 if shards.iter().any(|it| it.name != tenant.as_str()) {
-                    self.tenant_lists.note_shard_filter_ignored(name);
+                    self.client.tenant_lists.note_shard_filter_ignored(name);
                     return Ok(None);
                 }
                 all.extend(shards);
@@ -158,7 +162,7 @@ impl Client {
 
     /// Asks the nodes for all shards of a collection, or `only` for that of one tenant. `None` if they show none.
     async fn fetch_shard_index_states(
-        &self,
+        self,
         name: &CollectionName,
         only: Option<&Tenant>,
     ) -> Result<Option<Vec<ShardIndexes>>> {
@@ -176,12 +180,12 @@ impl Client {
         }
         let only = only.map(|it| format!("&shardName={it}"));
         let path = format!("nodes/{name}?output=verbose{}", only.unwrap_or_default());
-        let reply = match self.get(&path).await {
+        let reply = match self.client.get(&path).await {
             Ok(reply) if reply.status.is_success() => reply,
             Err(error) if error.is_transient() => return Err(error),
             _ => return Ok(None),
         };
-        let Nodes { nodes } = self.parse("list nodes", &reply)?;
+        let Nodes { nodes } = self.client.parse("list nodes", &reply)?;
         let mut all = Vec::new();
         for node in nodes {
             all.extend(node.shards.into_iter().flatten().map(|shard| ShardIndexes {
@@ -198,12 +202,12 @@ impl Client {
 
     /// Lists the keys of the first objects of a tenant. This makes the server load the tenant's shards.
     pub(crate) async fn first_keys(
-        &self,
+        self,
         collection: &CollectionName,
         tenant: &Tenant,
         limit: u32,
     ) -> Result<Vec<Key>> {
-        if self.confirmed_grpc_for(collection).is_none() {
+        if self.client.confirmed_grpc_for(collection).is_none() {
             let page = PageRequest {
                 collection,
                 tenant,
@@ -211,6 +215,7 @@ impl Client {
                 limit,
             };
             return Ok(self
+                .client
                 .list_page(&page, false)
                 .await?
                 .keys()
@@ -228,21 +233,21 @@ impl Client {
             limit,
             with_distances: false,
         };
-        let hits = self.search_index(query).await?.into_iter();
+        let hits = self.search(query).await?.into_iter();
         Ok(hits.map(|hit| Key::of(hit.id).in_tenant(tenant)).collect())
     }
 
     /// Deletes those of these objects of one tenant that the index of ids has. True if the server's limit was reached,
     /// so that some may be left.
     pub(in crate::weaviate) async fn batch_delete_by_ids(
-        &self,
+        self,
         name: &CollectionName,
         keys: &[Key],
     ) -> Result<bool> {
         let Some(first) = keys.first() else {
             return Ok(false);
         };
-        let ids = self.ids_for_filter(name, keys);
+        let ids = self.client.ids_for_filter(name, keys);
         let results = self
             .send_deletion_by_ids(name, &first.tenant, ids, false)
             .await?;
@@ -252,7 +257,7 @@ impl Client {
     /// Sends a deletion of the objects whose ids are spelled like these; a dry run deletes nothing. Fails with a
     /// transient error if the server reports a failure for any of them.
     pub(super) async fn send_deletion_by_ids(
-        &self,
+        self,
         name: &CollectionName,
         tenant: &Tenant,
         ids: Vec<String>,
@@ -266,8 +271,10 @@ impl Client {
         }
         let tenant = tenant.name().map(|it| format!("?tenant={it}"));
         let path = self
+            .client
             .with_write_consistency(name, format!("batch/objects{}", tenant.unwrap_or_default()));
         let reply = self
+            .client
             .send_json(Method::DELETE, &path, &body, TimeoutKind::Write)
             .await?;
         let doing = if is_dry_run {
@@ -275,13 +282,13 @@ impl Client {
         } else {
             "delete objects"
         };
-        let reply: Value = self.parse(doing, &reply)?;
+        let reply: Value = self.client.parse(doing, &reply)?;
         let count = |what: &str| reply["results"][what].as_u64().unwrap_or(0) as usize;
         if count("failed") > 0 {
             let why = reply.pointer("/results/objects/0/errors/error/0/message");
             let why = why.and_then(Value::as_str).unwrap_or_default();
             let error = Error::transient(format!("the server cannot {doing} now: {why}"));
-            self.note_refusing_replica(&error);
+            self.client.note_refusing_replica(&error);
             return Err(error);
         }
         let listed = reply["results"]["objects"].as_array().into_iter().flatten();
@@ -295,57 +302,30 @@ impl Client {
 
     /// Deletes an object at every replica, even if the index of ids lacks it.
     pub(crate) async fn delete_on_all_replicas(
-        &self,
+        self,
         name: &CollectionName,
         key: &Key,
     ) -> Result<()> {
         self.expect_all_replicas_up(name, &key.tenant).await?;
-        let path =
-            self.with_write_consistency(name, ObjectRequest::for_timestamps(name, key).path(""));
-        self.delete_object_if_present(&path).await
-    }
-
-    /// True if an alias leads to the collection, so that applications may use it, or if the key cannot rule that out.
-    pub(crate) async fn may_have_alias(&self, name: &CollectionName) -> Result<bool> {
-        let (aliases, unlisted) = self.visible_aliases(name).await?;
-        Ok(!aliases.is_empty() || unlisted.is_some())
+        let path = self
+            .client
+            .with_write_consistency(name, ObjectRequest::for_timestamps(name, key).path(""));
+        self.client.delete_object_if_present(&path).await
     }
 
     /// Fails with a transient error while a replica is down: it would still lack objects in its indexes afterwards.
     pub(crate) async fn expect_all_replicas_up(
-        &self,
+        self,
         name: &CollectionName,
         tenant: &Tenant,
     ) -> Result<()> {
-        match self.collection_if_replicas_checked(name) {
+        match self.client.collection_if_replicas_checked(name) {
             Some(collection) => self
+                .client
                 .check_replica_nodes_up(&collection, tenant)
                 .await
                 .map(drop),
             None => Ok(()),
-        }
-    }
-
-    /// The consistency level of a write: ALL, or QUORUM if the job continues without a replica; `None` if replicas are
-    /// not checked. Below that level, the server would not tell if one replica has stored objects and not indexed them.
-    pub(in crate::weaviate) fn write_consistency_level(
-        &self,
-        name: &CollectionName,
-    ) -> Option<ConsistencyLevel> {
-        self.collection_if_replicas_checked(name)
-            .map(|_| self.highest_consistency_level())
-    }
-
-    /// Adds the consistency level of [`Client::write_consistency_level`] to the path of a request.
-    pub(in crate::weaviate) fn with_write_consistency(
-        &self,
-        name: &CollectionName,
-        path: String,
-    ) -> String {
-        let mark = if path.contains('?') { '&' } else { '?' };
-        match self.write_consistency_level(name) {
-            Some(level) => format!("{path}{mark}consistency_level={}", level.name()),
-            None => path,
         }
     }
 }

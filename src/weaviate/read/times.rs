@@ -9,7 +9,7 @@ use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::api::tenants::{TENANTS_AT_ONCE, run_tenant_requests_concurrently};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::read::search_page::RequestedParts;
 
 /// The maximum page size for listing update times. The server loads the whole objects of a page, and their size is not

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::error::{Error, Reaction, Result};
 use crate::model::{CollectionName, Key};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::http::text::sanitize_and_truncate;
@@ -151,10 +151,10 @@ impl Client {
         let words = reply.server_message();
         match reply.status {
             status if status == done => Ok(ReferenceWriteOutcome::Done),
-            status if status.is_success() => Err(self.unexpected_reply_error(doing, reply)),
+            status if status.is_success() => Err(self.http.unexpected_reply_error(doing, reply)),
             StatusCode::NOT_FOUND => Ok(ReferenceWriteOutcome::Missing),
             _ if is_inactive_tenant_message(&words) => {
-                Err(self.unexpected_reply_error(doing, reply))
+                Err(self.http.unexpected_reply_error(doing, reply))
             }
             _ if is_deleted_tenant_message(&words) => Ok(ReferenceWriteOutcome::Dangling),
             _ if is_transient_reason(&words) => Err(Error::transient(format!(
@@ -186,7 +186,9 @@ impl Client {
         let reply = self.post(path, &references.into()).await?;
         let appended: Vec<Appended> = self.parse("append references", &reply)?;
         if appended.len() != count {
-            let unexpected = self.unexpected_reply_error("append references", &reply);
+            let unexpected = self
+                .http
+                .unexpected_reply_error("append references", &reply);
             return Err(unexpected.with_reaction(Reaction::Suspect));
         }
         let outcomes = appended.iter().map(|appended| {

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 
 use crate::error::{Error, Result};
 use crate::model::{Centroids, CollectionName};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::references::calls::ReferenceWriteOutcome;
 use crate::weaviate::references::links::ObjectReferences;
 

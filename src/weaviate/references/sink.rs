@@ -22,7 +22,7 @@ use crate::model::{Centroids, CollectionName, Definition, Key, Renames};
 use crate::pipe::{Appetite, Applied, Page, Portion, Sink};
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::index::reindexer::Reindexer;
 use crate::weaviate::references::append_queue::AppendQueue;
 use crate::weaviate::references::appendable::AppendRule;
@@ -555,7 +555,10 @@ impl Sink for ReferenceSink {
             self.identity.distrust();
         }
         self.record_outdated_objects(batch)?;
-        self.client.explain_read_only(&self.name, written).await?;
+        self.client
+            .shards()
+            .explain_read_only(&self.name, written)
+            .await?;
         if let Some(on_written) = &self.on_written {
             let whole = batch.objects.iter().filter(|it| it.links.faults.is_empty());
             let written = whole.filter(|it| !(self.may_be_complete && it.is_found_complete));

@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::model::{CollectionName, Definition};
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::{Members, Shard};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::replicas::state::ReplicaCounts;
 
 /// The reply of either of the two routes that tell on which nodes the shards are.
@@ -80,11 +80,12 @@ impl Client {
 
     /// False if the server is known to be a single node.
     pub(crate) async fn may_be_cluster(&self) -> Result<bool> {
-        if let Some(known) = self.shared.may_be_cluster.get() {
+        if let Some(known) = self.http.shared.may_be_cluster.get() {
             return Ok(*known);
         }
         let members: Members = self.get_json_or_default("cluster/statistics").await?;
         Ok(*self
+            .http
             .shared
             .may_be_cluster
             .get_or_init(|| !members.is_single()))
@@ -113,7 +114,7 @@ impl Client {
         &self,
         path: &str,
     ) -> Result<T> {
-        let ask = || self.get_unchecked(path);
+        let ask = || self.http.get_unchecked(path);
         let mut answer = ask().await;
         if answer
             .as_ref()
@@ -126,7 +127,7 @@ impl Client {
                 return self.check_and_cache_ready().await.map(|()| T::default());
             }
             Ok(reply) if reply.status == StatusCode::UNAUTHORIZED => self.get(path).await,
-            reply => reply.and_then(|reply| self.check_status(reply)),
+            reply => reply.and_then(|reply| self.http.check_status(reply)),
         };
         match reply {
             Ok(reply) => Ok(serde_json::from_slice(&reply.body).unwrap_or_default()),

@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::aggregate::CountedReplicas;
 use crate::weaviate::api::count::TENANTS_IN_QUERY;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 /// The two counts of one tenant at about the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl Client {
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Option<Vec<CountRound>>> {
-        let groups = tenants.chunks(TENANTS_IN_QUERY * self.queries_in_part(name));
+        let groups = tenants.chunks(TENANTS_IN_QUERY * self.counts().queries_in_part(name));
         let rounds = try_join_all(groups.map(|it| self.count_round_of_group(name, it))).await?;
         let rounds: Option<Vec<_>> = rounds.into_iter().collect();
         Ok(rounds.map(|groups| groups.concat()))
@@ -84,7 +84,7 @@ impl Client {
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Option<Vec<CountRound>>> {
-        let count = |replicas| self.count_without_listing(name, tenants, replicas);
+        let count = |replicas| self.counts().count_without_listing(name, tenants, replicas);
         // In a fixed order, a balancer that takes the nodes in turn could hide one replica from every round.
         let (majority, own) = if fastrand::bool() {
             let majority = count(CountedReplicas::Majority).await?;

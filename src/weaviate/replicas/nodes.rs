@@ -11,7 +11,7 @@ use crate::model::{CollectionName, Tenant};
 use crate::weaviate::api::calls::Collection;
 use crate::weaviate::capabilities::Capability;
 use crate::weaviate::checks::replicas::Shard;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::replicas::options::Consistency;
 use crate::weaviate::replicas::state::{Evidence, ReplicatedCollection, ReplicationSettings};
 
@@ -192,7 +192,7 @@ impl Client {
         let mut seen = BTreeSet::new();
         let mut count = 0;
         for node in &self.nodes {
-            let sockets = node.resolve_direct_socket_addresses().await;
+            let sockets = node.http.resolve_direct_socket_addresses().await;
             count += usize::from(seen.is_disjoint(&sockets));
             seen.extend(sockets);
         }
@@ -343,7 +343,7 @@ impl Client {
         if are_replicas_listed || !self.has_node_urls() {
             return self.check_schema_applied().await.map(|()| Vec::new());
         }
-        let states = self.nodes.iter().map(|node| node.shard_states(name));
+        let states = self.nodes.iter().map(|node| node.shards().states(name));
         let states = try_join_all(states).await?.concat().into_iter();
         let writable = states.filter(|shard| shard.status.accepts_writes());
         Ok(writable.map(|shard| shard.name).collect())

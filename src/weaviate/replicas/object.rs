@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key};
 use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::replicas::options::{Consistency, ConsistencyLevel};
 use crate::weaviate::replicas::state::ReplicatedCollection;
@@ -181,7 +181,7 @@ impl Client {
 
         if let Some(node) = poll.outdated_node() {
             collection.record_replica_disagreement(request.key);
-            let is_old = newest.is_some_and(|it| self.had_time_to_replicate(it.updated));
+            let is_old = newest.is_some_and(|it| self.http.had_time_to_replicate(it.updated));
             if is_old
                 && holders < answers
                 && !collection.are_writes_blocked()

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key, Tenant};
 use crate::sync::erased;
 use crate::weaviate::api::calls::ObjectRequest;
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 
 const MAINTENANCE_REASON: &str = "a node with a replica is in maintenance mode";
 

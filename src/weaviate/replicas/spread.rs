@@ -13,7 +13,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use crate::error::{Error, Result};
 use crate::model::{CollectionName, Key};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::text::is_read_only;
 use crate::weaviate::replicas::object::{ReplicaVersions, is_consistency_failure};
 use crate::weaviate::replicas::options::ConsistencyLevel;

@@ -16,8 +16,8 @@ use crate::error::{Reaction, Result};
 use crate::model::{CollectionName, Key, ObjectId};
 use crate::weaviate::Capability;
 use crate::weaviate::api::calls::PageRequest;
+use crate::weaviate::client::Client;
 use crate::weaviate::grpc::Method as GrpcMethod;
-use crate::weaviate::http::client::Client;
 use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, with_id_filter};
 use crate::weaviate::replicas::options::ConsistencyLevel;
 use crate::weaviate::replicas::state::ReplicatedCollection;
@@ -30,6 +30,29 @@ impl Client {
     pub(in crate::weaviate) fn highest_consistency_level(&self) -> ConsistencyLevel {
         self.degraded()
             .map_or(ConsistencyLevel::All, |_| ConsistencyLevel::Quorum)
+    }
+
+    /// The consistency level of a write: ALL, or QUORUM if the job continues without a replica; `None` if replicas are
+    /// not checked. Below that level, the server would not tell if one replica has stored objects and not indexed them.
+    pub(in crate::weaviate) fn write_consistency_level(
+        &self,
+        name: &CollectionName,
+    ) -> Option<ConsistencyLevel> {
+        self.collection_if_replicas_checked(name)
+            .map(|_| self.highest_consistency_level())
+    }
+
+    /// Adds the consistency level of [`Client::write_consistency_level`] to the path of a request.
+    pub(in crate::weaviate) fn with_write_consistency(
+        &self,
+        name: &CollectionName,
+        path: String,
+    ) -> String {
+        let mark = if path.contains('?') { '&' } else { '?' };
+        match self.write_consistency_level(name) {
+            Some(level) => format!("{path}{mark}consistency_level={}", level.name()),
+            None => path,
+        }
     }
 
     /// True if this collection may safely be listed at a consistency level above ONE. The server repairs replicas

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::error::Result;
 use crate::model::{Key, ObjectId, Tenant};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::replicas::state::{ReplicatedCollection, tenant_ids_in_range};
 

@@ -23,6 +23,10 @@ async fn the_check_of_grpc_does_not_wait_for_many_large_objects() {
     let client = Client::new(&fixture.connection(), Role::Source).unwrap();
     client.reach_grpc(None).await.unwrap();
     let name = CollectionName::parse("Article").unwrap();
-    client.confirm_grpc(&name, &Tenant::NONE).await.unwrap();
+    client
+        .grpc_check()
+        .confirm(&name, &Tenant::NONE)
+        .await
+        .unwrap();
     assert!(client.has_grpc());
 }

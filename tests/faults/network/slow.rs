@@ -169,12 +169,13 @@ async fn a_late_list_of_shards_is_replaced_by_one_for_each_active_tenant() {
     let name = CollectionName::parse(support::COLLECTION).unwrap();
     let client = Client::new(&fixture.connection(), Role::Source).unwrap();
     client
-        .set_shards(&name, &["c".to_owned()], true)
+        .shards()
+        .set_statuses(&name, &["c".to_owned()], true)
         .await
         .unwrap();
     let list = format!("/v1/schema/{name}/shards");
     fixture.fault(("GET", &list), When::Nth(1..=1), Fault::Stall(None));
-    let shards = client.shard_states(&name).await.unwrap();
+    let shards = client.shards().states(&name).await.unwrap();
     let found: Vec<_> = shards.iter().map(|it| (&*it.name, it.status)).collect();
     let expected = [
         ("a", ShardStatus::Ready),
@@ -189,6 +190,6 @@ async fn a_late_list_of_shards_is_replaced_by_one_for_each_active_tenant() {
         When::Always,
         Fault::Stall(Some(std::time::Duration::from_millis(1))),
     );
-    assert_eq!(client.shard_states(&name).await.unwrap(), shards);
+    assert_eq!(client.shards().states(&name).await.unwrap(), shards);
     assert_eq!(fixture.struck(asked), 2);
 }

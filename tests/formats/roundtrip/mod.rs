@@ -100,7 +100,11 @@ async fn objects_beyond_the_end_of_a_lane_do_not_count_towards_its_size() {
     let name = CollectionName::parse("Article").unwrap();
     let client = Client::new(&sandbox.connection(), Role::Source).unwrap();
     client.reach_grpc(None).await.unwrap();
-    client.confirm_grpc(&name, &Tenant::NONE).await.unwrap();
+    client
+        .grpc_check()
+        .confirm(&name, &Tenant::NONE)
+        .await
+        .unwrap();
     let client = Arc::new(client);
     for plan in [ReadPlan::Rest, ReadPlan::Joined, ReadPlan::Grpc] {
         let source = CollectionSource::new(client.clone(), name.clone(), vec![Tenant::NONE], plan);

@@ -132,7 +132,7 @@ def list_of_tenants_silently_omits_forbidden_ones(api):
     return yes_or_no([it["name"] for it in succeeded(reader.send("GET", f"schema/{api.name}/tenants"))] == ["a"])
 
 
-@words("src/weaviate/checks/permissions.rs", "authorization, forbidden action")
+@words("src/weaviate/api/count/mod.rs", "authorization, forbidden action")
 def words_for_a_forbidden_count(api):
     api.create()
     return holder_of(api, {"action": "read_collections", "collections": {"collection": "*"}}).try_count()

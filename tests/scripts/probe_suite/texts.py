@@ -162,7 +162,7 @@ def words_for_a_wrong_length_in_a_search(api):
     return api.try_search()
 
 
-@words("src/weaviate/api/count/mod.rs", "graphql api is disabled", scene="limited")
+@words(CALLS, "graphql api is disabled", scene="limited")
 def words_for_disabled_graphql(api):
     api.create()
     return api.try_count()

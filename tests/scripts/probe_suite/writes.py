@@ -162,7 +162,7 @@ def recreated_collection_has_other_shard_names(api):
     return yes_or_no(api.shards()[0]["name"] != before)
 
 
-@probe("src/weaviate/api/calls.rs")
+@probe("src/weaviate/api/tenants.rs")
 def tenant_that_is_created_again(api):
     (tenant,) = api.create_tenants("a")
     tenant.write(*points(3))

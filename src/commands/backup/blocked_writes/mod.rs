@@ -134,7 +134,11 @@ impl Backup<'_> {
     /// Asks the server for the states of the shards, and returns a sentence about one that may have accepted writes
     /// during the read; `None` if there is no such shard.
     async fn describe_write_block_gap(&self) -> Result<Option<String>> {
-        let shards = self.client.shard_states(&self.request.collection).await?;
+        let shards = self
+            .client
+            .shards()
+            .states(&self.request.collection)
+            .await?;
         let names = |is_wanted: fn(ShardStatus) -> bool| {
             let shards = shards.iter().filter(move |shard| is_wanted(shard.status));
             shards.map(|shard| shard.name.as_str())

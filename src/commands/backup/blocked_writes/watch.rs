@@ -56,7 +56,7 @@ impl BlockWatch {
         {
             return Ok(());
         }
-        let shards = self.client.shard_states(&self.name).await?;
+        let shards = self.client.shards().states(&self.name).await?;
         if let Some(shard) = shards.iter().find(|shard| shard.status.accepts_writes()) {
             self.folder
                 .update_state(|state| UNBLOCKED.set(state, &shard.name))?;

@@ -72,7 +72,7 @@ impl Backup<'_> {
             .schema_with_selected_properties(found.definition)?;
         self.warn_of_unrestorable_parts(job, &now)?;
         let is_changed = !definitions_match(&at_start, &now)?.is_empty();
-        let (aliases, unlisted_aliases) = self.client.visible_aliases(name).await?;
+        let (aliases, unlisted_aliases) = self.client.aliases().visible_of(name).await?;
         Ok(FinalInspection {
             counted,
             uncounted,

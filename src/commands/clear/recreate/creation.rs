@@ -157,7 +157,7 @@ impl Recreation {
             _ => made,
         };
         for some in kept.tenants.chunks(1_000) {
-            self.client.create_tenants(&self.name, some).await?;
+            self.client.tenants().create(&self.name, some).await?;
         }
         let wanted = kept.definition.value()?;
         let mut update = creatable.then_update.unwrap_or(creatable.create);
@@ -179,7 +179,13 @@ impl Recreation {
     /// Sets the state of each tenant that differs from the `wanted` one. That is needed because a request to create an
     /// existing tenant succeeds without changing its state.
     async fn set_wanted_tenant_states(&self, wanted: &[TenantState]) -> Result<()> {
-        let now: HashSet<_> = self.client.tenants(&self.name).await?.into_iter().collect();
+        let now: HashSet<_> = self
+            .client
+            .tenants()
+            .list(&self.name)
+            .await?
+            .into_iter()
+            .collect();
         let others: Vec<TenantState> = wanted
             .iter()
             .filter(|tenant| !now.contains(tenant))

@@ -143,7 +143,7 @@ impl Recreation {
         }
         // The creation is recorded before tenants are created.
         let is_noted = CREATED.is_in(&self.folder.state()?);
-        let tenants = self.client.tenants(&self.name).await?;
+        let tenants = self.client.tenants().list(&self.name).await?;
         let before: HashSet<_> = kept.tenants.iter().collect();
         Ok(tenants.iter().all(|tenant| {
             tenant.status == TenantStatus::Hot || is_noted && before.contains(tenant)
@@ -159,11 +159,11 @@ impl Recreation {
 
     async fn has_no_active_objects(&self, found: &Definition) -> Result<bool> {
         let tenants = if found.has_tenants()? {
-            active_tenants_among(&self.client.tenants(&self.name).await?)
+            active_tenants_among(&self.client.tenants().list(&self.name).await?)
         } else {
             vec![Tenant::NONE]
         };
-        Ok(self.client.count_in(&self.name, &tenants).await? == 0)
+        Ok(self.client.counts().total_of(&self.name, &tenants).await? == 0)
     }
 
     pub(super) fn compare_with_saved_schema(

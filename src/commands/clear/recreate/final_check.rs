@@ -56,7 +56,7 @@ impl Recreation {
         } else {
             vec![Tenant::NONE]
         };
-        let counts = self.client.counts_of(&self.name, &active).await?;
+        let counts = self.client.counts().of_tenants(&self.name, &active).await?;
         let planned_counts: HashMap<_, _> = planned.counts.iter().cloned().collect();
         for (tenant, count) in active.into_iter().zip(counts) {
             let then = planned_counts.get(&tenant).copied().unwrap_or(0);
@@ -80,7 +80,7 @@ impl Recreation {
             return Ok(());
         }
         let compared: HashSet<Tenant> = active_tenants_among(&kept.tenants).into_iter().collect();
-        let now = active_tenants_among(&self.client.tenants(&self.name).await?);
+        let now = active_tenants_among(&self.client.tenants().list(&self.name).await?);
         match now.iter().find(|it| !compared.contains(it)) {
             Some(tenant) => Err(self.changed_collection_error(&format!(
                 "tenant `{tenant}` was created, or its state changed"

@@ -117,7 +117,7 @@ impl Recreation {
         if !found.has_tenants()? {
             return Ok(Vec::new());
         }
-        self.client.tenants(&self.name).await
+        self.client.tenants().list(&self.name).await
     }
 
     /// Returns the path of the file with the saved schema, for messages.

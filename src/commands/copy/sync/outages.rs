@@ -66,7 +66,7 @@ impl Standby<'_> {
         self.record.about.unconfirmed = None;
         if has_changes {
             self.record.about.unconfirmed = Some(UnconfirmedWrites {
-                uptime: self.target.uptime_if_shown().await,
+                uptime: self.target.indexes().uptime_if_shown().await,
                 has_met_outage: false,
             });
         }

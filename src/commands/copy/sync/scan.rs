@@ -227,8 +227,10 @@ impl Standby<'_> {
     ) -> Result<[Comparison; 2]> {
         let (in_source, in_standby) = tokio::join!(
             self.source
+                .counts()
                 .tenant_sizes_if_remote(&self.request.collection, followed),
             self.target
+                .counts()
                 .tenant_sizes_if_remote(&self.request.name, listed)
         );
         let build = |tenants: &[Tenant]| -> Result<Comparison> {

@@ -200,7 +200,7 @@ async fn send_searches(
             let found = match earlier.remove(&(vector.clone(), key.clone())) {
                 Some(found) => found,
                 None => {
-                    let search = policy.run("search", || target.client.search_index(request));
+                    let search = policy.run("search", || target.client.indexes().search(request));
                     let tenant = std::slice::from_ref(&key.tenant);
                     let hits = target
                         .with_tenants_active_until_done(tenant, search)

@@ -125,7 +125,7 @@ impl Deletion<'_> {
         let mut tenants = Vec::new();
         let mut readable = vec![Tenant::NONE];
         if live.definition.has_tenants()? {
-            tenants = live.client.list_all_tenants(&live.name).await?;
+            tenants = live.client.tenants().list_all(&live.name).await?;
             readable = active_tenants_among(&tenants);
         }
         let source = live.new_object_source(Fields::Keys, readable);

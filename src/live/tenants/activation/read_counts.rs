@@ -99,7 +99,10 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     ) -> Result<()> {
         let CollectionHandle { client, name, .. } = &self.live;
         let mut uncounted = 0;
-        for (tenant, count) in tenants.iter().zip(client.counts_of(name, tenants).await?) {
+        for (tenant, count) in tenants
+            .iter()
+            .zip(client.counts().of_tenants(name, tenants).await?)
+        {
             let in_last: u64 = last
                 .into_iter()
                 .flat_map(object_counts_by_tenant)

@@ -14,7 +14,6 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Kind, Reaction, Result};
@@ -26,12 +25,11 @@ use crate::weaviate::api::aggregate::{
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::api::tenants::TENANTS_AT_ONCE;
 use crate::weaviate::capabilities::Capability;
-use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
-use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::server_facts::{
+use crate::weaviate::client::Client;
+use crate::weaviate::client::server_facts::{
     COUNT_BY_LISTING_REPORTED, COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED,
 };
-use crate::weaviate::http::reply::Reply;
+use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
 use crate::weaviate::read::list_page::invalid_page_error;
 
 /// The number of tenants in one GraphQL request. For a thousand tenants, GraphQL uses 200 ms of the server's CPU in
@@ -45,27 +43,38 @@ const GRPC_CALLS_AT_ONCE: usize = 4;
 /// The page size for counting by listing.
 const LISTING_PAGE_SIZE: u32 = 1_000;
 
-impl Client {
+/// The calls that count objects exactly.
+#[derive(Clone, Copy)]
+pub struct CountCalls<'a> {
+    pub(in crate::weaviate) client: &'a Client,
+}
+
+impl CountCalls<'_> {
     /// The number of objects. If gRPC is confirmed, gRPC counts them. To check objects that were read over gRPC, use
-    /// [`Client::counts_of`] instead.
-    pub async fn count(&self, name: &CollectionName, tenant: &Tenant) -> Result<u64> {
+    /// [`CountCalls::of_tenants`] instead.
+    pub async fn of(self, name: &CollectionName, tenant: &Tenant) -> Result<u64> {
         let count = erased(async move {
-            self.detect_node_in_maintenance(name, tenant).await?;
+            self.client.detect_node_in_maintenance(name, tenant).await?;
             self.count_by_any_method(&self.request_to_count_all(name, tenant))
                 .await
         });
-        self.count_or_fail_if_unloaded(name, slice::from_ref(tenant), count)
+        self.client
+            .count_or_fail_if_unloaded(name, slice::from_ref(tenant), count)
             .await
     }
 
     /// The request that counts all objects of a tenant. It has a filter while a node is in maintenance, to avoid that
     /// node. The server asks every replica for a count without a filter, and only one for a count with a filter (1.39).
     fn request_to_count_all<'a>(
-        &self,
+        self,
         name: &'a CollectionName,
         tenant: &'a Tenant,
     ) -> CountRequest<'a> {
-        let avoids_node = self.missing.is_in_maintenance.load(Ordering::Relaxed);
+        let avoids_node = self
+            .client
+            .missing
+            .is_in_maintenance
+            .load(Ordering::Relaxed);
         let after = None;
         let until = ObjectId::MAX;
         CountRequest {
@@ -76,8 +85,8 @@ impl Client {
 
     /// The number of objects with an id after `after` and up to `until`. Only ids are evaluated, so this also works
     /// for objects that cannot be read, unless they have to be listed.
-    pub(in crate::weaviate) async fn count_in_id_range(
-        &self,
+    pub(in crate::weaviate) async fn in_id_range(
+        self,
         name: &CollectionName,
         tenant: &Tenant,
         after: Option<ObjectId>,
@@ -92,13 +101,13 @@ impl Client {
 
     /// The total number of objects in these tenants, which must all be active; [`Tenant::NONE`] stands for a
     /// collection without tenants.
-    pub async fn count_in(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<u64> {
-        Ok(self.counts_of(name, tenants).await?.into_iter().sum())
+    pub async fn total_of(self, name: &CollectionName, tenants: &[Tenant]) -> Result<u64> {
+        Ok(self.of_tenants(name, tenants).await?.into_iter().sum())
     }
 
     /// The number of objects in each of these tenants. GraphQL is preferred here: it is as fast for many tenants, and
     /// its counts are an independent check of what was read over gRPC.
-    pub async fn counts_of(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
+    pub async fn of_tenants(self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
         erased(async move {
             // The first part shows which methods the server supports.
             let size = TENANTS_IN_QUERY * self.queries_in_part(name);
@@ -117,12 +126,12 @@ impl Client {
 
     /// The number of GraphQL requests for whose tenants one part of a count stands. If a remote server counts over gRPC,
     /// all that would run in parallel are one part, so that a single group limits their calls.
-    pub(in crate::weaviate) fn queries_in_part(&self, name: &CollectionName) -> usize {
-        let methods = &self.count_methods;
+    pub(in crate::weaviate) fn queries_in_part(self, name: &CollectionName) -> usize {
+        let methods = &self.client.count_methods;
         let counts_over_grpc = methods.has_no_graphql.load(Ordering::Relaxed)
             && !methods.has_no_aggregate.load(Ordering::Relaxed)
-            && self.confirmed_grpc_for(name).is_some();
-        if counts_over_grpc && self.has_high_latency() {
+            && self.client.confirmed_grpc_for(name).is_some();
+        if counts_over_grpc && self.client.has_high_latency() {
             QUERIES_AT_ONCE
         } else {
             1
@@ -132,18 +141,22 @@ impl Client {
     /// Counts active tenants of a remote server, only to choose those whose requests wait together. A tenant has no
     /// entry if its count fails or would need a listing, and none has one on a local server.
     pub(crate) async fn tenant_sizes_if_remote(
-        &self,
+        self,
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> BTreeMap<Tenant, u64> {
         let mut sizes = BTreeMap::new();
-        if !self.has_high_latency() || tenants.len() < 2 {
+        if !self.client.has_high_latency() || tenants.len() < 2 {
             return sizes;
         }
         for some in tenants.chunks(TENANTS_IN_QUERY) {
             let counts = erased(self.count_without_listing(name, some, CountedReplicas::Majority));
             // A lasting cause also fails the requests for which the sizes were wanted, and those report it.
-            let Ok(Some(counts)) = self.count_or_fail_if_unloaded(name, some, counts).await else {
+            let Ok(Some(counts)) = self
+                .client
+                .count_or_fail_if_unloaded(name, some, counts)
+                .await
+            else {
                 break;
             };
             sizes.extend(some.iter().cloned().zip(counts));
@@ -152,24 +165,29 @@ impl Client {
     }
 
     /// Returns true once, after objects had to be listed in order to count them, which takes much longer.
-    pub fn has_news_of_listing(&self) -> bool {
-        self.count_methods
+    pub fn has_news_of_listing(self) -> bool {
+        self.client
+            .count_methods
             .advance_listing_fallback_state(COUNT_BY_LISTING_USED, COUNT_BY_LISTING_REPORTED)
     }
 
-    async fn count_each(&self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
+    async fn count_each(self, name: &CollectionName, tenants: &[Tenant]) -> Result<Vec<u64>> {
         let mut counts = Vec::with_capacity(tenants.len());
         while let left @ [_, ..] = &tenants[counts.len()..] {
             // Another method may become available after the first tenants.
             let some = erased(self.count_leading_tenants(name, left));
-            counts.extend(self.count_or_fail_if_unloaded(name, left, some).await?);
+            counts.extend(
+                self.client
+                    .count_or_fail_if_unloaded(name, left, some)
+                    .await?,
+            );
         }
         Ok(counts)
     }
 
     /// Counts at least the first of these tenants, and possibly more.
     async fn count_leading_tenants(
-        &self,
+        self,
         name: &CollectionName,
         tenants: &[Tenant],
     ) -> Result<Vec<u64>> {
@@ -183,12 +201,14 @@ impl Client {
 
     /// Counts all these tenants over GraphQL or gRPC; `None` if neither can count now.
     pub(in crate::weaviate) async fn count_without_listing(
-        &self,
+        self,
         name: &CollectionName,
         tenants: &[Tenant],
         replicas: CountedReplicas,
     ) -> Result<Option<Vec<u64>>> {
-        self.detect_node_in_maintenance(name, &tenants[0]).await?;
+        self.client
+            .detect_node_in_maintenance(name, &tenants[0])
+            .await?;
         let some = tenants.iter().map(|tenant| CountRequest {
             replicas,
             ..self.request_to_count_all(name, tenant)
@@ -201,7 +221,7 @@ impl Client {
         self.count_each_over_grpc(name, messages).await
     }
 
-    async fn count_by_any_method(&self, of: &CountRequest<'_>) -> Result<u64> {
+    async fn count_by_any_method(self, of: &CountRequest<'_>) -> Result<u64> {
         if let Some(count) = self
             .count_over_grpc(of.collection, of.to_grpc_message())
             .await?
@@ -225,7 +245,8 @@ impl Client {
         let count = self.count_by_rest_listing(of).await?;
         // An empty collection cannot confirm gRPC, and its listing costs no more than a count.
         if count > 0 {
-            self.count_methods
+            self.client
+                .count_methods
                 .advance_listing_fallback_state(COUNT_BY_LISTING_UNUSED, COUNT_BY_LISTING_USED);
         }
         if self.asks_for_majority(of) {
@@ -234,25 +255,25 @@ impl Client {
             {
                 return Ok(majority);
             }
-            self.note_count_by_listing(of.collection);
+            self.client.note_count_by_listing(of.collection);
         }
         Ok(count)
     }
 
     /// True if the server would answer this request with the count of the majority of the replicas, and the caller
     /// compares replicas. A listing is then no substitute for it.
-    fn asks_for_majority(&self, of: &CountRequest<'_>) -> bool {
+    fn asks_for_majority(self, of: &CountRequest<'_>) -> bool {
         of.ids.is_none()
-            && self.checks_replicas(of.collection)
-            && Capability::MajorityCount.is_in(self.version())
+            && self.client.checks_replicas(of.collection)
+            && Capability::MajorityCount.is_in(self.client.version())
     }
 }
 
 /// Counting over gRPC.
-impl Client {
+impl CountCalls<'_> {
     /// Sends an encoded count over gRPC. `None` if gRPC is not confirmed or cannot count.
-    async fn count_over_grpc(&self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
-        match self.confirmed_grpc_for(name) {
+    async fn count_over_grpc(self, name: &CollectionName, message: Bytes) -> Result<Option<u64>> {
+        match self.client.confirmed_grpc_for(name) {
             Some(grpc) => self.call_aggregate(grpc, message).await,
             None => Ok(None),
         }
@@ -260,11 +281,11 @@ impl Client {
 
     /// Counts over gRPC although no object has confirmed it, because the replica that answers lists none. That replica
     /// may have missed them all. `None` if gRPC is not reached, cannot count, or belongs to another server.
-    async fn count_over_unconfirmed_grpc(&self, of: &CountRequest<'_>) -> Result<Option<u64>> {
-        let Some(grpc) = self.grpc.get() else {
+    async fn count_over_unconfirmed_grpc(self, of: &CountRequest<'_>) -> Result<Option<u64>> {
+        let Some(grpc) = self.client.grpc.get() else {
             return Ok(None);
         };
-        if self.confirmations.other_server.get().is_some() {
+        if self.client.confirmations.other_server.get().is_some() {
             return Ok(None);
         }
         match self.call_aggregate(grpc, of.to_grpc_message()).await {
@@ -273,13 +294,21 @@ impl Client {
         }
     }
 
-    async fn call_aggregate(&self, grpc: &GrpcClient, message: Bytes) -> Result<Option<u64>> {
-        if self.count_methods.has_no_aggregate.load(Ordering::Relaxed) {
+    async fn call_aggregate(self, grpc: &GrpcClient, message: Bytes) -> Result<Option<u64>> {
+        if self
+            .client
+            .count_methods
+            .has_no_aggregate
+            .load(Ordering::Relaxed)
+        {
             return Ok(None);
         }
-        let asked = self.call_if_supported(grpc, GrpcMethod::Aggregate, message);
+        let asked = self
+            .client
+            .call_if_supported(grpc, GrpcMethod::Aggregate, message);
         let Some(reply) = asked.await? else {
-            self.count_methods
+            self.client
+                .count_methods
                 .has_no_aggregate
                 .store(true, Ordering::Relaxed);
             return Ok(None);
@@ -290,7 +319,7 @@ impl Client {
     /// Sends the encoded counts of one part, to a remote server as a group. `None` if gRPC is not confirmed or cannot
     /// count.
     async fn count_each_over_grpc(
-        &self,
+        self,
         name: &CollectionName,
         messages: Vec<Bytes>,
     ) -> Result<Option<Vec<u64>>> {
@@ -299,6 +328,7 @@ impl Client {
         let usual = GRPC_CALLS_AT_ONCE * queries;
         let count = |message| erased(self.count_over_grpc(name, message));
         let counts = self
+            .client
             .run_as_group(usual, TENANTS_AT_ONCE, messages, count)
             .await?;
         Ok(counts.into_iter().collect())
@@ -306,18 +336,20 @@ impl Client {
 
     /// Prepares gRPC for counting when GraphQL is disabled. Connects unless that was tried, and uses the objects to
     /// count to confirm that gRPC reaches the same server. True if it is confirmed.
-    async fn confirm_grpc_for_count(&self, of: &CountRequest<'_>) -> Result<bool> {
-        if self.is_grpc_untried() {
-            let limit = self.meta().await?.grpc_max_message_size;
+    async fn confirm_grpc_for_count(self, of: &CountRequest<'_>) -> Result<bool> {
+        if self.client.is_grpc_untried() {
+            let limit = self.client.meta().await?.grpc_max_message_size;
             // An error is ignored here, because REST can count too.
-            let _ = self.reach_grpc(limit).await;
+            let _ = self.client.reach_grpc(limit).await;
         }
         let confirmed = if self.asks_for_majority(of) {
             // Two replicas need not list the same objects, so this is the comparison that precedes a read.
-            let compared = erased(self.confirm_grpc(of.collection, of.tenant)).await;
-            compared.map(|()| self.confirmed_grpc_for(of.collection).is_some())
+            let compared = erased(self.client.grpc_check().confirm(of.collection, of.tenant)).await;
+            compared.map(|()| self.client.confirmed_grpc_for(of.collection).is_some())
         } else {
-            self.confirm_grpc_at_several_cursors(of.collection, of.tenant)
+            self.client
+                .grpc_check()
+                .confirm_at_several_cursors(of.collection, of.tenant)
                 .await
         };
         match confirmed {
@@ -329,41 +361,23 @@ impl Client {
 }
 
 /// Counting with GraphQL.
-impl Client {
-    /// Sends a GraphQL request. Returns `None` if GraphQL is not available to this client, which then sends no more.
-    pub(in crate::weaviate) async fn graphql_unless_refused(
-        &self,
-        query: &Value,
-    ) -> Result<Option<Reply>> {
-        let is_refused = &self.count_methods.has_no_graphql;
-        if is_refused.load(Ordering::Relaxed) {
-            return Ok(None);
-        }
-        match self.graphql(query).await {
-            Err(error) if is_forbidden(&error) => {}
-            Ok(reply) if is_graphql_disabled(&reply) => {}
-            reply => return reply.map(Some),
-        }
-        is_refused.store(true, Ordering::Relaxed);
-        Ok(None)
-    }
-
+impl CountCalls<'_> {
     /// The count for each request; `None` if GraphQL is not available to this client.
-    async fn count_over_graphql(&self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
+    async fn count_over_graphql(self, each: &[CountRequest<'_>]) -> Result<Option<Vec<u64>>> {
         let fields: Vec<String> = each
             .iter()
             .enumerate()
             .map(|(at, request)| graphql_count_field(at, request))
             .collect();
         let query = json!({"query": format!("{{Aggregate{{{}}}}}", fields.join(" "))});
-        let Some(reply) = self.graphql_unless_refused(&query).await? else {
+        let Some(reply) = self.client.graphql_unless_refused(&query).await? else {
             return Ok(None);
         };
-        let value: Value = self.parse("count objects", &reply)?;
+        let value: Value = self.client.parse("count objects", &reply)?;
         if let Some(message) = value.pointer("/errors/0/message").and_then(Value::as_str) {
             let name = each.first().map_or("", |of| of.collection.as_str());
             let refused = self.count_refused_error(name, message);
-            return Err(self.reclassify_error_by_server_state(refused).await);
+            return Err(self.client.reclassify_error_by_server_state(refused).await);
         }
         let count = |at: usize| {
             let count = value.pointer(&format!("/data/Aggregate/t{at}/0/meta/count"));
@@ -372,8 +386,31 @@ impl Client {
                 .filter(|count| is_plausible_count(*count))
         };
         let counts: Option<Vec<u64>> = (0..fields.len()).map(count).collect();
-        let counts = counts.ok_or_else(|| self.unexpected_reply_error("count objects", &reply))?;
+        let counts = counts.ok_or_else(|| {
+            self.client
+                .http
+                .unexpected_reply_error("count objects", &reply)
+        })?;
         Ok(Some(counts))
+    }
+
+    /// The error for a refused count. GraphQL reports it in a reply with status 200.
+    fn count_refused_error(self, name: &str, said: &str) -> Error {
+        let message = format!("{} cannot count `{name}`: {said}", self.client.address());
+        // The server's texts if a node is down.
+        const NODE_DOWN_TEXTS: [&str; 3] = [
+            "no read replica found",
+            "leader not found",
+            "resolve node name",
+        ];
+        if NODE_DOWN_TEXTS.iter().any(|words| said.contains(words)) {
+            return Error::transient(message);
+        }
+        if said.contains("authorization, forbidden action") {
+            Error::new(Kind::Unauthorised, message).with_hint(self.client.http.permissions_hint())
+        } else {
+            self.client.http.refusal_error(message)
+        }
     }
 }
 
@@ -407,26 +444,9 @@ fn graphql_id_filter(ids: &CountedIdRange) -> String {
     format!("where:{{operator:And,operands:[{}]}}", bounds.join(","))
 }
 
-/// True if a method of counting has failed for lack of a permission, which the other methods may not need. GraphQL
-/// requires permission to read all definitions (1.40).
-fn is_forbidden(error: &Error) -> bool {
-    error.kind() == Kind::Unauthorised
-}
-
-/// True if GraphQL was disabled by the operator, because of namespaces, or by a proxy.
-fn is_graphql_disabled(reply: &Reply) -> bool {
-    match reply.status {
-        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED | StatusCode::GONE => true,
-        StatusCode::UNPROCESSABLE_ENTITY => {
-            reply.server_message().contains("graphql api is disabled")
-        }
-        _ => false,
-    }
-}
-
 /// Counting by listing.
-impl Client {
-    async fn count_by_rest_listing(&self, of: &CountRequest<'_>) -> Result<u64> {
+impl CountCalls<'_> {
+    async fn count_by_rest_listing(self, of: &CountRequest<'_>) -> Result<u64> {
         let (mut after, until) = match of.ids {
             Some(ids) => (ids.after, ids.until),
             None => (None, ObjectId::MAX),
@@ -440,7 +460,7 @@ impl Client {
                 after,
                 limit,
             };
-            let page = match self.list_page(&request, false).await {
+            let page = match self.client.list_page(&request, false).await {
                 Err(error) if error.reaction() == Reaction::TooLarge && limit > 1 => {
                     limit /= 2;
                     continue;

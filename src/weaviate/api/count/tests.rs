@@ -54,7 +54,8 @@ async fn confirmed(sandbox: &Sandbox) -> Client {
     client.reach_grpc(None).await.unwrap();
     for (collection, tenant) in [("Article", Tenant::NONE), ("Kind", Tenant::named("t002"))] {
         client
-            .confirm_grpc(&name(collection), &tenant)
+            .grpc_check()
+            .confirm(&name(collection), &tenant)
             .await
             .unwrap();
     }
@@ -70,7 +71,7 @@ async fn told(client: &Client) -> Vec<u64> {
         .map(|id| ObjectId::parse(&id).unwrap())
         .collect();
     ids.sort();
-    let mut told = vec![client.count(&article, &Tenant::NONE).await.unwrap()];
+    let mut told = vec![client.counts().of(&article, &Tenant::NONE).await.unwrap()];
     for (after, until) in [
         (None, ObjectId::MAX),
         (None, ids[0]),
@@ -80,12 +81,14 @@ async fn told(client: &Client) -> Vec<u64> {
         (Some(ids[39]), ObjectId::MAX),
         (Some(ids[0]), ObjectId::MAX),
     ] {
-        let count = client.count_in_id_range(&article, &Tenant::NONE, after, until);
+        let count = client
+            .counts()
+            .in_id_range(&article, &Tenant::NONE, after, until);
         told.push(count.await.unwrap());
     }
-    told.extend(client.counts_of(&kind, &tenants()).await.unwrap());
-    told.push(client.count(&kind, &tenants()[7]).await.unwrap());
-    told.push(client.count_in(&kind, &tenants()).await.unwrap());
+    told.extend(client.counts().of_tenants(&kind, &tenants()).await.unwrap());
+    told.push(client.counts().of(&kind, &tenants()[7]).await.unwrap());
+    told.push(client.counts().total_of(&kind, &tenants()).await.unwrap());
     told
 }
 
@@ -121,7 +124,7 @@ async fn all_three_methods_return_the_same_counts() {
     let client = client(&off, Transport::Rest);
     assert_eq!(told(&client).await, expected());
     assert_eq!(ways(&off), [false, false, true]);
-    assert!(client.has_news_of_listing() && !client.has_news_of_listing());
+    assert!(client.counts().has_news_of_listing() && !client.counts().has_news_of_listing());
 }
 
 /// The second request is answered only after the third has arrived.
@@ -144,7 +147,7 @@ async fn tenants_are_counted_in_parallel_and_returned_in_order() {
     let mut expected = expected()[8..8 + TENANTS].to_vec();
     tenants.rotate_left(100);
     expected.rotate_left(100);
-    let counted = client.counts_of(&kind, &tenants);
+    let counted = client.counts().of_tenants(&kind, &tenants);
     let counted = tokio::time::timeout(std::time::Duration::from_secs(20), counted).await;
     assert_eq!(counted.unwrap().unwrap(), expected);
 }
@@ -156,7 +159,14 @@ async fn grpc_is_reached_for_where_graphql_is_off_and_counts_once_objects_have_s
     let client = client(&off, Transport::Auto);
     // The first two tenants are empty, which proves nothing.
     let two = &tenants()[..2];
-    assert_eq!(client.counts_of(&name("Kind"), two).await.unwrap(), [0, 0]);
+    assert_eq!(
+        client
+            .counts()
+            .of_tenants(&name("Kind"), two)
+            .await
+            .unwrap(),
+        [0, 0]
+    );
     assert_eq!(
         (off.count_calls("Aggregate"), client.has_grpc()),
         (0, false)
@@ -181,7 +191,7 @@ async fn grpc_is_not_used_to_count_if_it_lacks_objects() {
         ..here.connection()
     };
     let client = Client::new(&connection, Role::Source).unwrap();
-    let count = client.count(&name("Article"), &Tenant::NONE).await;
+    let count = client.counts().of(&name("Article"), &Tenant::NONE).await;
     assert_eq!(count.unwrap(), OBJECTS + 1);
     assert_eq!(
         (there.count_calls("Aggregate"), client.has_grpc()),
@@ -243,13 +253,21 @@ async fn each_method_returns_the_same_error_if_it_cannot_count() {
             ("Kind", Tenant::named("t005")),
             ("Kind", Tenant::named("nobody")),
         ] {
-            let error = client.count(&name(collection), &tenant).await.unwrap_err();
+            let error = client
+                .counts()
+                .of(&name(collection), &tenant)
+                .await
+                .unwrap_err();
             let is_final = (error.kind(), error.reaction());
             let refused = (Kind::SourceRefused, Reaction::Permanent);
             assert_eq!(is_final, refused, "{collection} `{tenant}`: {error}");
         }
         let some = [Tenant::named("t004"), Tenant::named("t005")];
-        let error = client.counts_of(&name("Kind"), &some).await.unwrap_err();
+        let error = client
+            .counts()
+            .of_tenants(&name("Kind"), &some)
+            .await
+            .unwrap_err();
         assert_eq!(error.kind(), Kind::SourceRefused);
     }
 }
@@ -262,16 +280,31 @@ async fn states_come_from_grpc_and_missing_ones_from_rest() {
         .set_activity("Kind", "t005", crate::sandbox::Activity::Cold);
     let asked = ["t005", "t004", "nobody", "t004"].map(str::to_owned);
     let rest = client(&sandbox, Transport::Rest);
-    let mut over_rest = rest.states_of(&name("Kind"), &asked).await.unwrap();
+    let mut over_rest = rest
+        .tenants()
+        .states_of(&name("Kind"), &asked)
+        .await
+        .unwrap();
     over_rest.sort_by(|one, two| one.name.cmp(&two.name));
     let before = sandbox.count("GET", "/v1/schema/Kind/tenants/");
     let confirmed = confirmed(&sandbox).await;
-    let over_grpc = confirmed.states_of(&name("Kind"), &asked).await.unwrap();
+    let over_grpc = confirmed
+        .tenants()
+        .states_of(&name("Kind"), &asked)
+        .await
+        .unwrap();
     assert_eq!(over_grpc, over_rest);
     assert_eq!(over_grpc.len(), 2);
     // REST is asked for the tenant that gRPC does not return, and once more to confirm its absence.
     let singly = sandbox.count("GET", "/v1/schema/Kind/tenants/") - before;
     assert_eq!((singly, sandbox.count_calls("TenantsGet")), (2, 1));
-    assert_eq!(confirmed.states_of(&name("Kind"), &[]).await.unwrap(), []);
+    assert_eq!(
+        confirmed
+            .tenants()
+            .states_of(&name("Kind"), &[])
+            .await
+            .unwrap(),
+        []
+    );
     assert_eq!(sandbox.count_calls("TenantsGet"), 1);
 }

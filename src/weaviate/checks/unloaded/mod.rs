@@ -25,7 +25,7 @@ use crate::model::{CollectionName, Definition, Tenant};
 use crate::printed::{PrintedCommand, Verb};
 use crate::sync::erased;
 use crate::weaviate::api::calls::{Collection, TenantStatus};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::Reply;
 use crate::weaviate::index::state::ShardIndexes;
@@ -266,6 +266,7 @@ impl Client {
             return Ok(None);
         };
         let reply = self
+            .http
             .get_unchecked(&format!("nodes/{name}?output=verbose"))
             .await?;
         // One node without the index makes the whole list fail.
@@ -300,7 +301,7 @@ impl Client {
         if !definition.has_tenants()? {
             return Ok(vec![Tenant::NONE]);
         }
-        let mut all = self.tenants(name).await?;
+        let mut all = self.tenants().list(name).await?;
         all.retain(|it| it.status == TenantStatus::Hot);
         Ok(all.iter().map(|it| Tenant::named(&it.name)).collect())
     }
@@ -316,7 +317,7 @@ impl Client {
             let tenant = tenant.name().map(|it| format!("&tenant={it}"));
             let path = format!("objects?class={name}&limit=1{}", tenant.unwrap_or_default());
             erased(async move {
-                let reply = self.get_unchecked(&path).await?;
+                let reply = self.http.get_unchecked(&path).await?;
                 let has_failed = !reply.status.is_success();
                 Ok::<_, Error>(
                     has_failed
@@ -356,7 +357,7 @@ impl Client {
                     tenant.unwrap_or_default()
                 );
                 let body = Some(json!({"query": query}).to_string().into());
-                let count = self.send_with_rate_limit_retries(
+                let count = self.http.send_with_rate_limit_retries(
                     &Method::POST,
                     "graphql",
                     body,
@@ -397,6 +398,7 @@ impl Client {
     async fn node_lacks_collection_index(&self, name: &CollectionName) -> Result<Option<bool>> {
         // The name of a missing tenant keeps the server from loading any shard for this.
         let reply = self
+            .http
             .get_unchecked(&format!("schema/{name}/shards?tenant=-"))
             .await?;
         let is_told = reply.status != StatusCode::FORBIDDEN;
@@ -408,6 +410,7 @@ impl Client {
     async fn fetch_verbose_nodes(&self, path: &str) -> Result<Option<Vec<Node>>> {
         Ok(parse_nodes(
             &self
+                .http
                 .get_unchecked(&format!("{path}?output=verbose"))
                 .await?,
         ))
@@ -424,7 +427,7 @@ impl Client {
                 return Ok(());
             };
 
-            let reply = self.get_unchecked(&format!("schema/{name}")).await?;
+            let reply = self.http.get_unchecked(&format!("schema/{name}")).await?;
             if reply.status.is_server_error() {
                 let address = self.address();
                 let message = format!(

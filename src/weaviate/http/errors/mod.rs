@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use crate::error::{Error, Kind, Reaction, Result};
 use crate::proxy;
 use crate::weaviate::http::certificates;
-use crate::weaviate::http::client::{Client, Role};
 use crate::weaviate::http::reply::{Reply, means_timed_out, means_unavailable};
 use crate::weaviate::http::text::{innermost_cause, is_read_only};
 use crate::weaviate::http::tls::TlsProblem;
@@ -16,11 +15,12 @@ use crate::weaviate::http::transfer::TransferError;
 use crate::weaviate::http::web_page::{
     CLOSED_GATEWAY_HINT, FIREWALL_HINT, describe as describe_page,
 };
+use crate::weaviate::http::{Http, Role};
 
 const LOST_CONNECTION_PREFIX: &str = "lost the connection to";
 const TIMED_OUT: Reaction = Reaction::TimedOut { after: None };
 
-impl Client {
+impl Http {
     /// Fails with a transient error if a gateway refuses a certificate that has worked. Every reply passes here, also
     /// one whose status the caller evaluates itself.
     pub(super) fn fail_if_gateway_refuses_certificate(&self, reply: Reply) -> Result<Reply> {
@@ -273,7 +273,7 @@ impl Client {
 }
 
 #[cfg(test)]
-impl Client {
+impl Http {
     /// The error for a reply with this status and this text as the server's message.
     pub(in crate::weaviate) fn error_for_reply_text(&self, status: u16, text: &str) -> Error {
         let body = if text.is_empty() || text.starts_with('<') {

@@ -17,8 +17,8 @@ fn judged(status: u16, body: &str) -> Error {
         server_time: None,
         retry_after: Some(Duration::from_secs(7)),
     };
-    match client.check_status(reply) {
-        Ok(reply) => client.unexpected_reply_error("list objects", &reply),
+    match client.http.check_status(reply) {
+        Ok(reply) => client.http.unexpected_reply_error("list objects", &reply),
         Err(error) => error,
     }
 }
@@ -98,16 +98,17 @@ fn an_html_page_is_a_permanent_error_until_weaviate_was_reached() {
     };
     let login = "<html><title>Sign in</title></html>";
     for status in [200, 404] {
-        let error = client.check_status(page(status, login)).err().unwrap();
+        let error = client.http.check_status(page(status, login)).err().unwrap();
         assert_eq!(error.reaction(), Reaction::Permanent, "{status}");
         assert!(
             error.message().contains("a login page titled `Sign in`"),
             "{error}"
         );
     }
-    assert!(client.check_status(page(200, "{}")).is_ok());
+    assert!(client.http.check_status(page(200, "{}")).is_ok());
     assert!(
         client
+            .http
             .check_status(page(200, login))
             .err()
             .unwrap()

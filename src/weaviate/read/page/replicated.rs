@@ -8,7 +8,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use crate::error::Result;
 use crate::model::{Key, ObjectId};
 use crate::weaviate::api::calls::{ObjectRequest, PageRequest};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::read::list_page::RestPage;
 use crate::weaviate::read::page::{ObjectDataLocation, ReadPage, ReadPlan};
 use crate::weaviate::read::read_ahead::ReadAhead;
@@ -125,7 +125,7 @@ impl Client {
 
         let was_missed = |(id, updated): (&ObjectId, &Option<i64>)| {
             listed.get(id) != Some(updated)
-                && updated.is_some_and(|it| self.had_time_to_replicate(it))
+                && updated.is_some_and(|it| self.http.had_time_to_replicate(it))
         };
         {
             let mut evidence = collection.evidence.lock();
@@ -221,7 +221,7 @@ impl Client {
                 was_stale |= newest.is_some()
                     && newest
                         .max(updated)
-                        .is_some_and(|it| self.had_time_to_replicate(it));
+                        .is_some_and(|it| self.http.had_time_to_replicate(it));
             }
         }
         was_stale

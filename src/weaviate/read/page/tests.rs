@@ -9,7 +9,7 @@ use crate::model::{CollectionName, ObjectId, Tenant, Times};
 use crate::pipe::{Vector, decode_vector};
 use crate::sandbox::{Sandbox, Settings, Store};
 use crate::weaviate::Role;
-use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
+use crate::weaviate::http::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::*;
 
 /// Records the visited objects.
@@ -93,7 +93,7 @@ impl Scene {
         assert!(created.await.expect("a reply").status.is_success());
         let name = CollectionName::parse("Kind").expect("a name");
         // The empty collection could not confirm gRPC.
-        let objects = crate::weaviate::http::client::confirmations::SameServerEvidence::Objects;
+        let objects = crate::weaviate::client::confirmations::SameServerEvidence::Objects;
         client.confirmations.add(&name, objects);
         Scene {
             sandbox,

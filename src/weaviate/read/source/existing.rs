@@ -157,7 +157,7 @@ impl CollectionSource {
             let usual = if is_remote { 1 } else { FEW_AT_ONCE };
             let at_once = self.client.group_size(usual, most).min(check.at_once);
             let is_group = at_once.min(check.open.len()) > usual;
-            let _group = is_group.then(|| self.client.shared.group_pause.open_group());
+            let _group = is_group.then(|| self.client.http.shared.group_pause.open_group());
 
             let mut requests = Vec::new();
             for of_tenant in check.open.iter_mut().take(at_once) {

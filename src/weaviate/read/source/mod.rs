@@ -22,8 +22,8 @@ use crate::pipe::{Budget, Convert, Page, Selection, Source, StrayStamps, TenantM
 use crate::sync::{Mutex, erased};
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::api::tenants::run_tenant_requests_concurrently;
-use crate::weaviate::http::client::Client;
-use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
+use crate::weaviate::client::Client;
+use crate::weaviate::http::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::{ReadPage, ReadPages, ReadPlan, Wanted};
 use crate::weaviate::read::read_ahead::ReadAhead;
 pub(crate) use existing::ExistenceCheck;
@@ -353,7 +353,7 @@ impl CollectionSource {
             // The read itself finds the object that is the cause.
             return Ok(());
         };
-        let count = self.client.count(name, tenant).await?;
+        let count = self.client.counts().of(name, tenant).await?;
         if count != listed {
             return Err(Error::transient(format!(
                 "a replica of `{name}` is stale: it lists {listed} of {count} objects in tenant `{tenant}`"
@@ -433,7 +433,8 @@ impl CollectionSource {
                 && let Some(key) = page.keys.last()
             {
                 self.client
-                    .retry_grpc_connection_if_due(&self.name, &key.tenant, page.bytes)
+                    .grpc_check()
+                    .retry_connection_if_due(&self.name, &key.tenant, page.bytes)
                     .await?;
             }
             self.add_to_replica_evidence(page)?;

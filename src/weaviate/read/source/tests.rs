@@ -16,7 +16,11 @@ async fn sources_of(
     let client = Client::new(&sandbox.connection(), Role::Source).unwrap();
     let name = CollectionName::parse("Article").unwrap();
     client.reach_grpc(None).await.unwrap();
-    client.confirm_grpc(&name, &Tenant::NONE).await.unwrap();
+    client
+        .grpc_check()
+        .confirm(&name, &Tenant::NONE)
+        .await
+        .unwrap();
     let client = Arc::new(client);
     let shared = client.clone();
     let source =

@@ -94,7 +94,8 @@ impl CollectionSource {
         let exists = async |until: u128| {
             let until = ObjectId::from_u128(until);
             self.client
-                .count_in_id_range(&self.name, tenant, after, until)
+                .counts()
+                .in_id_range(&self.name, tenant, after, until)
                 .await
                 .map(|count| count > 0)
         };

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::error::{Reaction, Result};
 
+use crate::weaviate::client::confirmations::SameServerEvidence;
 use crate::weaviate::grpc::GrpcClient;
-use crate::weaviate::http::client::confirmations::SameServerEvidence;
 use crate::weaviate::write::request::Protocol;
 use crate::weaviate::write::sink::{Batch, CollectionSink};
 
@@ -61,7 +61,7 @@ impl CollectionSink {
         }
         match &*lead {
             GrpcProbeResult::Elsewhere(seen) => {
-                Err(self.client.wrong_grpc_server_error(grpc, seen))
+                Err(self.client.grpc_check().wrong_server_error(grpc, seen))
             }
             GrpcProbeResult::Here => {
                 self.client
@@ -119,7 +119,9 @@ impl CollectionSink {
 
         let (after, shown) = tokio::join!(
             self.client.times(&self.name, &key),
-            self.client.times_over_grpc(grpc, &self.name, &key)
+            self.client
+                .grpc_check()
+                .times_over_grpc(grpc, &self.name, &key)
         );
         let Some(after) = after? else {
             return Ok(GrpcProbeResult::Unknown);
@@ -129,7 +131,11 @@ impl CollectionSink {
         for pause in [50, 200, 1_000] {
             if shown != Some(after) {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
-                shown = self.client.times_over_grpc(grpc, &self.name, &key).await?;
+                shown = self
+                    .client
+                    .grpc_check()
+                    .times_over_grpc(grpc, &self.name, &key)
+                    .await?;
             }
         }
 

@@ -29,8 +29,8 @@ use crate::pipe::{Appetite, Applied, Buffers, Masked, Pace, Page, Portion, Sink,
 use crate::sync::Mutex;
 use crate::weaviate::api::incarnation::Recognise;
 use crate::weaviate::api::properties::PropertyRules;
+use crate::weaviate::client::Client;
 use crate::weaviate::grpc::Method;
-use crate::weaviate::http::client::Client;
 use crate::weaviate::index::reindexer::Reindexer;
 use crate::weaviate::references::ReferenceRenamer;
 use crate::weaviate::wire::protobuf::WriteProtobufFields;
@@ -427,7 +427,7 @@ impl CollectionSink {
             batch.displacements = MAX_FAILED_REINDEX_ATTEMPTS;
         }
         if let Some(reason) = whole_batch_failure(&outcomes) {
-            let refused = self.client.refusal_error(reason);
+            let refused = self.client.http.refusal_error(reason);
             return Err(refused.with_reaction(Reaction::Split));
         }
 
@@ -627,7 +627,10 @@ impl Sink for CollectionSink {
         if settled.is_err() {
             self.identity.distrust();
         }
-        self.client.explain_read_only(&self.name, settled).await?;
+        self.client
+            .shards()
+            .explain_read_only(&self.name, settled)
+            .await?;
         self.resend_over_rest(batch).await?;
         alone.map_or(Ok(()), |alone| alone.fail_on_common_schema_rejection(batch))?;
         self.annotate_stored_rejects(batch).await?;
@@ -640,7 +643,8 @@ impl Sink for CollectionSink {
         if batch.request.protocol() == Protocol::Rest && batch.request.len() > 0 {
             let bytes = batch.request.bytes_of(0..batch.request.len());
             self.client
-                .retry_grpc_connection_if_due(&self.name, &batch.request.key(0).tenant, bytes)
+                .grpc_check()
+                .retry_connection_if_due(&self.name, &batch.request.key(0).tenant, bytes)
                 .await?;
         }
         Ok(outcome_of_batch(batch, self.counts_tenants))

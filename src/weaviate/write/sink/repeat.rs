@@ -47,6 +47,7 @@ impl CollectionSink {
             return Ok(BTreeSet::new());
         };
         self.client
+            .indexes()
             .expect_all_replicas_up(&self.name, &first.tenant)
             .await?;
         let mut nudged = self.batch_with_flipped_bits(reindexer, batch, &doubted)?;
@@ -135,13 +136,18 @@ impl CollectionSink {
     /// Deletes these objects, so that the next write indexes them. False if the key may not delete, or if applications
     /// may use the collection.
     async fn delete_if_allowed(&self, keys: &BTreeSet<Key>) -> Result<bool> {
-        if self.client.may_have_alias(&self.name).await? {
+        if self.client.aliases().may_lead_to(&self.name).await? {
             return Ok(false);
         }
         let keys = Vec::from_iter(keys.iter().cloned());
         for of_tenant in keys.chunk_by(|one, two| one.tenant == two.tenant) {
             loop {
-                match self.client.batch_delete_by_ids(&self.name, of_tenant).await {
+                match self
+                    .client
+                    .indexes()
+                    .batch_delete_by_ids(&self.name, of_tenant)
+                    .await
+                {
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(error) if error.reaction() == Reaction::Forbidden => return Ok(false),

@@ -96,7 +96,8 @@ impl CollectionSink {
     async fn flush_shards_of(&self, keys: &[Key], shards: u32) -> Result<bool> {
         let ids = Vec::from_iter(keys.iter().map(|key| key.id));
         self.client
-            .flush_index_logs(&self.name, &keys[0].tenant, shards, &ids)
+            .indexes()
+            .flush_logs(&self.name, &keys[0].tenant, shards, &ids)
             .await
     }
 }

@@ -35,7 +35,8 @@ impl CatchUp<'_> {
         if !now.inactive.is_empty() {
             self.member
                 .source
-                .prefer_per_tenant_shard_requests(now.active.len());
+                .shards()
+                .prefer_requests_per_tenant(now.active.len());
         }
         Ok(now)
     }

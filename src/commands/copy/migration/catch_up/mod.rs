@@ -583,7 +583,7 @@ impl CollectionCopy<'_> {
         };
         // The server capitalises the name of an alias like that of a collection.
         let alias = CollectionName::parse(&alias)?;
-        let aliases = self.target.client.aliases(&self.target.name).await?;
+        let aliases = self.target.client.aliases().of(&self.target.name).await?;
         Ok(aliases.iter().any(|name| name == alias.as_str()))
     }
 }

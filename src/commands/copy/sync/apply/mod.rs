@@ -295,7 +295,8 @@ impl<'a> StandbyUpdater<'a> {
         let target = &self.member.target;
         let Some(old) = target
             .client
-            .alias_target(&CollectionName::parse(alias)?)
+            .aliases()
+            .target_of(&CollectionName::parse(alias)?)
             .await?
         else {
             return Ok(TakenAlias::Foreign);

@@ -12,7 +12,7 @@ use crate::error::{Reaction, Result};
 use crate::model::{Key, ObjectId, Tenant};
 use crate::pipe::Budget;
 use crate::weaviate::api::tenants::{TENANTS_AT_ONCE, run_tenant_requests_concurrently};
-use crate::weaviate::http::client::requests::ANY_REPLY_BYTES;
+use crate::weaviate::http::requests::ANY_REPLY_BYTES;
 use crate::weaviate::read::page::ReadPage;
 use crate::weaviate::read::source::{CollectionSource, ListingPurpose};
 
@@ -132,7 +132,7 @@ impl CollectionSource {
     /// Drops the replies that a finished page has not used.
     pub(super) fn drop_unused_replies(&self, early: PrefetchedTenantReplies) {
         if early.rule == Some(GroupRule::Remote) && !early.is_empty() {
-            self.client.shared.group_pause.note_dropped_reply();
+            self.client.http.shared.group_pause.note_dropped_reply();
         }
     }
 
@@ -203,7 +203,7 @@ impl CollectionSource {
         let reads = small.into_iter().map(|(tenant, limit)| {
             self.prefetch_small_tenant(tenant, limit, rule.max_reply_bytes(limit, page), counts)
         });
-        let pause = &self.client.shared.group_pause;
+        let pause = &self.client.http.shared.group_pause;
         let _group = (rule == GroupRule::Remote).then(|| pause.open_group());
         let replies = run_tenant_requests_concurrently(reads).await;
 

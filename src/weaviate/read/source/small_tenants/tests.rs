@@ -50,7 +50,11 @@ impl Scene {
         let client = Arc::new(Client::new(&sandbox.connection(), Role::Source).unwrap());
         client.reach_grpc(None).await.unwrap();
         let name = CollectionName::parse("Article").unwrap();
-        client.confirm_grpc(&name, &tenants[0]).await.unwrap();
+        client
+            .grpc_check()
+            .confirm(&name, &tenants[0])
+            .await
+            .unwrap();
         // On a busy machine, the first replies of a local server may be late.
         while client.has_high_latency() != (round_trip == FAR) {
             client.meta().await.unwrap();

@@ -15,7 +15,7 @@ impl Client {
     /// number on a local one and after a group has met trouble.
     pub(crate) fn group_size(&self, usual: usize, most: usize) -> usize {
         if self.has_high_latency() {
-            self.shared.group_pause.group_size(usual, most)
+            self.http.shared.group_pause.group_size(usual, most)
         } else {
             usual
         }
@@ -42,7 +42,7 @@ impl Client {
         let items = Vec::from_iter(items);
         erased(async move {
             let is_group = self.has_high_latency() && items.len().min(most) > usual;
-            let _group = is_group.then(|| self.shared.group_pause.open_group());
+            let _group = is_group.then(|| self.http.shared.group_pause.open_group());
 
             let mut waiting = BTreeSet::from_iter(0..items.len());
             let mut repeated = BTreeSet::new();
@@ -73,9 +73,9 @@ impl Client {
 
     /// Tells the pause of groups that a request has failed with a transient error.
     pub(in crate::weaviate) fn note_transient_failure(&self) {
-        self.shared.group_pause.note_failure();
+        self.http.shared.group_pause.note_failure();
         // Behind a limit on connections, those of a group would keep later calls out, also if the group has succeeded.
-        if self.shared.group_pause.has_opened_group()
+        if self.http.shared.group_pause.has_opened_group()
             && let Some(grpc) = self.grpc.get()
         {
             grpc.close_spare_connections();

@@ -1,18 +1,17 @@
 //! Sends a request over REST and reads its reply up to a maximum size.
 //!
 //! A request is repeated only if a limit has refused it, once after status 401 if there is a new key, and once to
-//! confirm a 404 or a redirect that may be from a gateway.
+//! confirm a redirect that may be from a gateway.
 //! Replies have a maximum size, so that an endless one cannot exhaust the memory. Redirects are refused,
 //! because they could send the key to another host.
 
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use reqwest::{Method, StatusCode, header};
 
-use super::round_trips::LONG_ROUND_TRIP;
-use super::{Client, absence};
+use super::Http;
 use crate::error::{Error, Reaction, Result};
 use crate::retry::Route;
 use crate::sync::erased;
@@ -20,6 +19,8 @@ use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::reply::{Reply, SMALL_REPLY_BYTES, parse_http_date, parse_retry_after};
 use crate::weaviate::http::transfer::Transfer;
 
+/// The round-trip time above which a server counts as remote. The server's quickest answer is compared with it.
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(30);
 /// The maximum size of replies with a single object, which may be very large, or with a list of all tenants. Larger
 /// replies are reported as too large.
 const MAX_REPLY_BYTES: usize = 256 << 20;
@@ -47,78 +48,15 @@ fn max_reply_bytes(path: &str) -> usize {
     }
 }
 
-impl Client {
-    pub(in crate::weaviate) async fn get(&self, path: &str) -> Result<Reply> {
-        self.send(Method::GET, path, None, TimeoutKind::Read).await
-    }
-
-    /// Like [`Client::get`], but returns the reply with any status.
+impl Http {
+    /// Sends a GET, and returns its reply with any status.
     pub(in crate::weaviate) async fn get_unchecked(&self, path: &str) -> Result<Reply> {
         self.send_with_rate_limit_retries(&Method::GET, path, None, TimeoutKind::Read)
             .await
     }
 
-    /// Sends a request and reads the whole reply. A missing reply is an error, and so are the statuses 401, 403, 3xx,
-    /// 413, 429 and 5xx. The caller evaluates all other statuses, which come from a server that is ready.
-    pub(in crate::weaviate) async fn send(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<Bytes>,
-        patience: TimeoutKind,
-    ) -> Result<Reply> {
-        erased(async move {
-            let is_of_schema = path.starts_with("schema") || path.starts_with("aliases");
-            // After a failure, the server may have been restarted.
-            if is_of_schema && !self.is_known_ready.load(Ordering::Relaxed) {
-                self.check_and_cache_ready().await?;
-            }
-            if patience == TimeoutKind::Write {
-                self.run_pre_write_check(method == Method::PUT && path.starts_with("schema/"))?;
-                self.shared
-                    .schema_changes
-                    .fetch_add(is_of_schema.into(), Ordering::Relaxed);
-            }
-
-            let send = || self.send_renewing_key(method.clone(), path, body.clone(), patience);
-            let mut answer = send().await;
-
-            if let Ok(reply) = &answer
-                && reply.status.is_client_error()
-            {
-                // Each node has its own objects and shards, but asks the leader for the schema.
-                let is_of_node = ["objects", "batch", "graphql"]
-                    .iter()
-                    .any(|it| path.starts_with(it))
-                    || path.contains("/shards");
-                if is_of_node {
-                    self.fail_if_any_node_loading(&reply.server_message())
-                        .await?;
-                } else {
-                    self.check_and_cache_ready().await?;
-                }
-                if reply.is_unexplained_not_found() {
-                    match absence::written_object_path(path, patience) {
-                        Some(object) => erased(self.fail_if_object_exists(&object)).await?,
-                        None => answer = erased(send()).await,
-                    }
-                }
-            }
-
-            let answer = match answer {
-                Ok(reply) if reply.status.is_success() => {
-                    self.shared.group_pause.note_answer();
-                    return Ok(reply);
-                }
-                Ok(reply) => Ok(reply),
-                Err(error) => Err(self.reclassify_error_by_server_state(error).await),
-            };
-            erased(self.explain_reply_if_unloaded(path, answer)).await
-        })
-        .await
-    }
-
-    pub(super) async fn send_renewing_key(
+    /// Sends a request and checks its status. After status 401 it sends the request once more, if there is a new key.
+    pub(in crate::weaviate) async fn send_renewing_key(
         &self,
         method: Method,
         path: &str,
@@ -210,7 +148,7 @@ impl Client {
             self.connection.read_timeout
         };
         let url = format!("{}/v1/{path}", self.address());
-        let mut request = self.http().request(method.clone(), url);
+        let mut request = self.sender().request(method.clone(), url);
         if let Some(key) = self.key() {
             request = request.bearer_auth(key);
         }

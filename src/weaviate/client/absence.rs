@@ -6,7 +6,7 @@
 use reqwest::{Method, StatusCode};
 
 use crate::error::{Error, Result};
-use crate::weaviate::http::client::Client;
+use crate::weaviate::client::Client;
 use crate::weaviate::http::connection::TimeoutKind;
 
 /// The path of the object that a request writes to; `None` unless the request writes to a single object.
@@ -22,6 +22,7 @@ impl Client {
     /// Fails with a transient error if the object exists, so that the caller looks at it before it writes again.
     pub(super) async fn fail_if_object_exists(&self, object: &str) -> Result<()> {
         let reply = self
+            .http
             .send_renewing_key(Method::HEAD, object, None, TimeoutKind::Read)
             .await?;
         if reply.status != StatusCode::NO_CONTENT {

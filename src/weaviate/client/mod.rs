@@ -1,26 +1,24 @@
 //! The client for one server: its settings, its connections over REST and gRPC, and what it has learnt about the server.
 //!
-//! `requests` sends a request over REST. The calls themselves are methods of [`Client`] in the other modules of `weaviate`.
+//! [`Http`] carries its requests. `send` and `grpc_calls` add the checks that precede a request or explain its failure.
+//! The calls themselves are in the other modules of `weaviate`, as methods of [`Client`] or of one of its `parts`.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
-use crate::proxy::Proxy;
 use crate::retry::Policy;
 use crate::sync::Mutex;
 use crate::weaviate::capabilities::Release;
 use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
-use crate::weaviate::http::certificates::ClientCertificateFingerprint;
 use crate::weaviate::http::connection::{Connection, Transport};
-use crate::weaviate::http::key::RenewableKey;
 use crate::weaviate::http::loading::CollectionLoadTracker;
+use crate::weaviate::http::shared::SharedServerState;
+use crate::weaviate::http::{Http, Role};
 use crate::weaviate::replicas::options::Replicas;
 use crate::weaviate::replicas::state::ReplicatedCollections;
 use crate::weaviate::tenant_memory::TenantListCache;
@@ -28,51 +26,23 @@ use crate::weaviate::tenant_memory::TenantListCache;
 mod absence;
 pub(in crate::weaviate) mod confirmations;
 mod groups;
+mod grpc_calls;
 pub(in crate::weaviate) mod id_spellings;
-mod repeats;
-pub(in crate::weaviate) mod requests;
+mod parts;
 mod round_trips;
+mod send;
 pub(in crate::weaviate) mod server_facts;
 
 use confirmations::{GrpcConfirmations, SameServerEvidence};
 use id_spellings::IdSpellings;
-use server_facts::{
-    CachedServerInfo, CountMethodAvailability, GrpcRetrySchedule, MissingReplicas,
-    SharedServerState,
-};
-
-/// The role of the server in a job. It determines the kind of error for a refusal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
-    /// The server is read.
-    Source,
-    /// The server is written.
-    Target,
-}
-
-impl Role {
-    /// The kind of error for a permanent refusal by a server in this role.
-    pub const fn refused(self) -> Kind {
-        match self {
-            Role::Source => Kind::SourceRefused,
-            Role::Target => Kind::TargetRefused,
-        }
-    }
-}
+use server_facts::{CachedServerInfo, CountMethodAvailability, GrpcRetrySchedule, MissingReplicas};
 
 /// A check that the client calls before each write. Fails with [`Kind::Locked`] if this process may not write any more.
 pub(crate) type PreWriteCheck = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
 /// A client for one server; cheap to share.
 pub struct Client {
-    base: reqwest::Url,
-    role: Role,
-    pub(in crate::weaviate) connection: Connection,
-    http: Mutex<reqwest::Client>,
-    certificate: Mutex<ClientCertificateFingerprint>,
-    /// The proxy that is used, for display.
-    pub(super) proxy: Option<String>,
-    pub(in crate::weaviate) key: Arc<RenewableKey>,
+    pub(in crate::weaviate) http: Http,
     pub(in crate::weaviate) grpc: OnceLock<Arc<GrpcClient>>,
     /// The gRPC connection that an earlier client has used. This client must confirm it again.
     earlier_grpc: Option<Arc<GrpcClient>>,
@@ -83,8 +53,6 @@ pub struct Client {
     is_grpc_tried: AtomicBool,
     pub(in crate::weaviate) next_grpc_attempt: Mutex<Option<GrpcRetrySchedule>>,
     pub(in crate::weaviate) confirmations: GrpcConfirmations,
-    /// True after a successful call: this address belongs to a Weaviate server.
-    pub(super) has_answered: AtomicBool,
     pub(in crate::weaviate) count_methods: CountMethodAvailability,
     pub(in crate::weaviate) missing: MissingReplicas,
     /// True once the server has kept a list of shards waiting for inactive tenants.
@@ -100,25 +68,14 @@ pub struct Client {
     pub(in crate::weaviate) replicated: ReplicatedCollections,
     /// The server's version, once it was asked for.
     pub(in crate::weaviate) version: Mutex<Release>,
-    /// The server's time in its first reply.
-    first_reply: OnceLock<SystemTime>,
-    /// The server's time in its last reply.
-    pub(in crate::weaviate) last_reply: Mutex<Option<SystemTime>>,
     created: Instant,
-    /// True after an answer that only a near server gives so quickly.
-    is_near: AtomicBool,
     /// When [`Client::reopen_connections_for_checks`] has last opened connections.
     connections_opened: Mutex<Instant>,
-    pub(in crate::weaviate) shared: Arc<SharedServerState>,
     /// True while the server is known to be ready. False at the start and after each transient failure.
     pub(in crate::weaviate) is_known_ready: AtomicBool,
-    /// The size of the last reply plus a reserve, in bytes.
-    usual_reply: AtomicUsize,
     /// The average size of the objects listed last over REST, in bytes; 0 before the first listing.
     usual_object: AtomicUsize,
     gate: Option<PreWriteCheck>,
-    /// The retry policy for requests that a rate limit refuses. Until it is set, they are not repeated.
-    policy: OnceLock<Policy>,
 }
 
 impl Client {
@@ -139,28 +96,14 @@ impl Client {
                 && !it.answers.are_doubted.load(Ordering::Relaxed)
         };
         let earlier = earlier.filter(is_sound);
-        let certificate = earlier.map_or_else(
-            || ClientCertificateFingerprint::of(connection),
-            |it| *it.certificate.lock(),
-        );
-        let http = earlier.map_or_else(
-            || connection.build_http_client(),
-            |it| Ok(it.http.lock().clone()),
-        )?;
 
         Ok(Client {
-            base: connection.checked_base_url()?,
-            role,
-            http: Mutex::new(http),
-            certificate: Mutex::new(certificate),
+            http: Http::reusing_earlier(earlier.map(|it| &it.http), connection, role)?,
             earlier_grpc: earlier
                 .filter(|it| it.has_grpc())
                 .and_then(|it| it.grpc.get().cloned()),
             answers: earlier.map(|it| it.answers.clone()).unwrap_or_default(),
             is_successor: earlier.is_some(),
-            last_reply: Mutex::default(),
-            proxy: Proxy::on_the_way_to(&connection.url)?.map(|proxy| proxy.name()),
-            key: earlier.map_or_else(|| RenewableKey::of(connection), |it| it.key.clone()),
             grpc: OnceLock::new(),
             is_grpc_tried: AtomicBool::new(false),
             next_grpc_attempt: Mutex::default(),
@@ -175,29 +118,28 @@ impl Client {
             nodes: Vec::new(),
             replicated: ReplicatedCollections::default(),
             version: Mutex::default(),
-            first_reply: OnceLock::new(),
             created: Instant::now(),
             connections_opened: Mutex::new(Instant::now()),
-            is_near: AtomicBool::new(earlier.is_some_and(|it| !it.has_high_latency())),
-            shared: Arc::default(),
             confirmations: GrpcConfirmations::default(),
-            has_answered: AtomicBool::new(earlier.is_some()),
             is_known_ready: AtomicBool::new(earlier.is_some()),
-            usual_reply: AtomicUsize::new(0),
             usual_object: AtomicUsize::new(0),
-            connection: connection.clone(),
             gate: None,
-            policy: OnceLock::new(),
         })
     }
 
-    pub(crate) fn with_shared_state(self, shared: Arc<SharedServerState>) -> Self {
+    pub(crate) fn with_shared_state(mut self, shared: Arc<SharedServerState>) -> Self {
         shared.began.get_or_init(|| self.created);
-        Client { shared, ..self }
+        self.http.shared = shared;
+        self
     }
 
     pub(crate) fn with_pre_write_check(self, gate: Option<PreWriteCheck>) -> Self {
         Client { gate, ..self }
+    }
+
+    /// From now on, a request that a limit refuses is repeated with the delays of this policy.
+    pub(crate) fn set_rate_limit_retry_policy(&self, policy: Policy) {
+        self.http.policy.get_or_init(|| policy);
     }
 
     /// Runs the [`PreWriteCheck`], and fails if it forbids the write. If the check itself fails, only the change of a
@@ -216,13 +158,11 @@ impl Client {
             let connection = Connection {
                 url: url.clone(),
                 grpc_url: None,
-                ..self.connection.clone()
+                ..self.http.connection.clone()
             };
-            let node = Client {
-                key: self.key.clone(),
-                ..Client::new(&connection, self.role)?
-            };
-            if nodes.iter().all(|other| other.base != node.base) {
+            let mut node = Client::new(&connection, self.role())?;
+            node.http.key = self.http.key.clone();
+            if nodes.iter().all(|other| other.http.base != node.http.base) {
                 nodes.push(node);
             }
         }
@@ -233,55 +173,27 @@ impl Client {
         })
     }
 
-    /// The socket addresses of the server, each with the path; none if its name is unknown here, or if other servers
-    /// may have them too: a proxy resolves names itself, and a gateway on port 80 or 443 tells servers apart by their names.
-    pub(in crate::weaviate) async fn resolve_direct_socket_addresses(
-        &self,
-    ) -> BTreeSet<(SocketAddr, String)> {
-        let base = self.base.clone();
-        let found = tokio::task::spawn_blocking(move || base.socket_addrs(|| None)).await;
-        let found = found.into_iter().flatten().flatten();
-        let is_direct = |it: &SocketAddr| self.proxy.is_none() && ![80, 443].contains(&it.port());
-        let with_path = |it| (it, self.base.path().to_owned());
-        found.filter(is_direct).map(with_path).collect()
-    }
-
     /// A new client for the same server that may continue while replicas are missing. It shares what this one knows
     /// about replicated collections and about the lists of tenants.
     pub(crate) fn new_allowing_degraded(&self) -> Result<Self> {
         let connection = Connection {
             allow_degraded: true,
-            ..self.connection.clone()
+            ..self.http.connection.clone()
         };
-        Ok(Client {
-            replicated: self.replicated.clone(),
-            tenant_lists: self.tenant_lists.clone(),
-            gate: self.gate.clone(),
-            policy: self.policy.clone(),
-            shared: self.shared.clone(),
-            ..Client::reusing_earlier_client(
-                self.is_successor.then_some(self),
-                &connection,
-                self.role,
-            )?
-            .with_replicas(&self.replicas)?
-        })
-    }
-
-    /// The HTTP client for the next request, with the client certificate that the files have now.
-    fn http(&self) -> reqwest::Client {
-        let mut certificate = self.certificate.lock();
-        if let Some(http) = certificate.rebuild_client_if_changed(&self.connection, || {
-            self.connection.build_http_client().ok()
-        }) {
-            *self.http.lock() = http;
-        }
-        self.http.lock().clone()
+        let earlier = self.is_successor.then_some(self);
+        let mut client = Client::reusing_earlier_client(earlier, &connection, self.role())?
+            .with_replicas(&self.replicas)?;
+        client.replicated = self.replicated.clone();
+        client.tenant_lists = self.tenant_lists.clone();
+        client.gate = self.gate.clone();
+        client.http.policy = self.http.policy.clone();
+        client.http.shared = self.http.shared.clone();
+        Ok(client)
     }
 
     /// Makes later reads use new connections, which a balancer may lead to another node.
     pub(crate) fn reconnect(&self) -> Result<()> {
-        *self.http.lock() = self.connection.build_http_client()?;
+        self.http.reconnect()?;
         self.grpc.get().inspect(|grpc| grpc.reconnect());
         Ok(())
     }
@@ -293,22 +205,16 @@ impl Client {
 
     /// The time since the command created its first client for this server.
     pub(crate) fn time_since_first_client(&self) -> Duration {
-        self.shared.began.get().unwrap_or(&self.created).elapsed()
+        self.http
+            .shared
+            .began
+            .get()
+            .unwrap_or(&self.created)
+            .elapsed()
     }
 
     pub(in crate::weaviate) fn version(&self) -> Release {
         *self.version.lock()
-    }
-
-    /// True if a write with this stamp, in Unix milliseconds, had time to reach every replica before the first request.
-    pub(in crate::weaviate) fn had_time_to_replicate(&self, stamp: i64) -> bool {
-        const MAX_REPLICATION_DELAY: Duration = Duration::from_secs(2);
-        let stamp = Duration::from_millis(stamp.try_into().unwrap_or(0));
-        let first = self
-            .first_reply
-            .get()
-            .and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
-        first.is_some_and(|first| stamp + MAX_REPLICATION_DELAY < first)
     }
 
     /// The options for replicated collections.
@@ -318,25 +224,28 @@ impl Client {
 
     /// The address, for display.
     pub fn address(&self) -> &str {
-        self.base.as_str().trim_end_matches('/')
+        self.http.address()
     }
 
     /// True if the client may continue while replicas are missing.
     pub(in crate::weaviate) fn allows_degraded(&self) -> bool {
-        self.connection.allow_degraded
+        self.http.connection.allow_degraded
     }
 
     /// The role of the server in the job.
     pub fn role(&self) -> Role {
-        self.role
+        self.http.role()
     }
 
     /// Connects to gRPC, if the connection settings have an address and allow it, and checks its health. `limit` is
     /// the maximum message size that the server reported. An error tells why gRPC cannot be used. No objects are
-    /// transferred before [`Client::confirm_grpc`].
+    /// transferred before a collection has confirmed the address (`checks/endpoint_check.rs`).
     pub async fn reach_grpc(&self, limit: Option<u64>) -> Result<()> {
         self.is_grpc_tried.store(true, Ordering::Relaxed);
-        let address = match (&self.connection.grpc_url, self.connection.transport) {
+        let address = match (
+            &self.http.connection.grpc_url,
+            self.http.connection.transport,
+        ) {
             (Some(address), Transport::Auto | Transport::Grpc) if self.grpc.get().is_none() => {
                 address
             }
@@ -346,12 +255,12 @@ impl Client {
             self.grpc.get_or_init(|| grpc.clone());
             return Ok(());
         }
-        let grpc = self.new_grpc(address, limit)?;
+        let grpc = self.http.new_grpc(address, limit)?;
         let began = Instant::now();
         let mut checked = self.check_grpc(&grpc).await;
         // With `Auto` the caller does not retry. A port that stays silent is waited for only once.
         for _ in 0..2 {
-            let is_quick = began.elapsed() < self.connection.connect_timeout / 2;
+            let is_quick = began.elapsed() < self.http.connection.connect_timeout / 2;
             let may_pass = |error: &Error| error.is_unavailable() && !error.is_time_out();
             if self.transport() == Transport::Auto
                 && is_quick
@@ -400,7 +309,7 @@ impl Client {
 
     /// The protocols that may be used.
     pub fn transport(&self) -> Transport {
-        self.connection.transport
+        self.http.connection.transport
     }
 
     /// True if gRPC is connected, confirmed or not.

@@ -2,21 +2,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::Client;
 use crate::error::Result;
 use crate::weaviate::http::connection::IDLE_CONNECTION_TIMEOUT;
 
-/// The round-trip time above which a server counts as remote. The server's quickest answer is compared with it.
-pub(super) const LONG_ROUND_TRIP: Duration = Duration::from_millis(30);
 /// The maximum number of parallel requests in the final checks of a job.
 const MAX_PARALLEL_CHECKS: usize = 4;
 
 impl Client {
     /// True if every answer so far has shown a long round trip.
     pub(crate) fn has_high_latency(&self) -> bool {
-        self.has_answered.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
+        self.http.has_high_latency()
     }
 
     /// Runs two independent requests. A remote server gets both at once; a local one gets the second only if the first
@@ -44,7 +42,7 @@ impl Client {
         if !self.has_high_latency() {
             return Ok((work.await?, None));
         }
-        let changes = || self.shared.schema_changes.load(Ordering::Relaxed);
+        let changes = || self.http.shared.schema_changes.load(Ordering::Relaxed);
         let before = changes();
         let (done, answer) = tokio::try_join!(work, async { Ok(question.await.ok()) })?;
         if changes() != before {
@@ -63,7 +61,7 @@ impl Client {
         *opened = Instant::now();
         for client in std::iter::repeat_n(self.clone(), MAX_PARALLEL_CHECKS) {
             tokio::spawn(async move {
-                let asked = client.get_unchecked(".well-known/ready");
+                let asked = client.http.get_unchecked(".well-known/ready");
                 // The checks connect again if they must.
                 drop(asked.await);
             });

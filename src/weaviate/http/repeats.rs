@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use super::Client;
+use super::Http;
 use crate::error::{Error, Reaction};
-use crate::retry::{Policy, Tries};
+use crate::retry::Tries;
 use crate::weaviate::http::connection::TimeoutKind;
 use crate::weaviate::http::throttle::RateLimitSignal;
 
@@ -27,12 +27,7 @@ pub(in crate::weaviate) struct RateLimitRetries<'a> {
     began: Instant,
 }
 
-impl Client {
-    /// From now on, a request that a limit refuses is repeated with the delays of this policy.
-    pub(crate) fn set_rate_limit_retry_policy(&self, policy: Policy) {
-        self.policy.get_or_init(|| policy);
-    }
-
+impl Http {
     /// Starts counting the repetitions of one request. Call it at the first refusal of a request.
     pub(in crate::weaviate) fn start_rate_limit_retries(
         &self,
@@ -78,7 +73,8 @@ fn longest_retry_time(limit: RateLimitSignal, patience: TimeoutKind) -> Duration
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::weaviate::{Connection, Role};
+    use crate::retry::Policy;
+    use crate::weaviate::{Client, Connection, Role};
 
     #[tokio::test]
     async fn a_write_is_repeated_only_soon_and_only_if_it_had_no_effect() {
@@ -99,6 +95,7 @@ mod tests {
         ] {
             let refusal = Error::transient("busy").with_reaction(Reaction::Transient { after });
             let found = client
+                .http
                 .start_rate_limit_retries(patience)
                 .wait_if_retry_allowed(limit, refusal)
                 .await;
