@@ -1,9 +1,14 @@
 //! Clears that delete and re-create the collection.
 
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use elysiactl::api::{ClearInactive, ClearMethod};
 use elysiactl::error::Kind;
 use elysiactl::sandbox::{Fault, Settings, Store, When, sample_definition};
 use serde_json::json;
+use support::program::World;
 use support::{api, clear_request, status};
 
 use crate::clear::fixture::{
@@ -348,18 +353,11 @@ async fn what_is_changed_after_its_backup_was_compared_is_not_deleted() {
         fixture.request.delete_schema = delete_schema;
         // The last look at the collection before its deletion.
         let store = fixture.store().clone();
-        let is_changed = std::sync::atomic::AtomicBool::new(false);
+        let is_changed = AtomicBool::new(false);
         let state = fixture.path().join("state/jobs");
         fixture.sandbox.on_request(move |_| {
-            let is_clear = |path: std::path::PathBuf| {
-                let text = std::fs::read_to_string(path.join("state.json"));
-                text.is_ok_and(|text| text.contains("last update archived"))
-            };
-            let jobs = std::fs::read_dir(&state).into_iter().flatten().flatten();
-            if !is_changed.load(std::sync::atomic::Ordering::SeqCst)
-                && jobs.map(|job| job.path()).any(is_clear)
-            {
-                is_changed.store(true, std::sync::atomic::Ordering::SeqCst);
+            if !is_changed.load(Ordering::SeqCst) && has_clear_with_archive(&state) {
+                is_changed.store(true, Ordering::SeqCst);
                 store.fill(NAME, OBJECTS, 8, 1);
             }
         });
@@ -373,4 +371,38 @@ async fn what_is_changed_after_its_backup_was_compared_is_not_deleted() {
         );
         assert_eq!(fixture.store().count(NAME), OBJECTS);
     }
+}
+
+/// An application deletes objects of the activated tenant while the clear compares that tenant with its archive, so the
+/// server counts fewer than the clear has read.
+#[test]
+fn a_count_that_differs_from_a_read_is_no_uncounted_deletion() {
+    let world = World::new(Settings::default()).over_rest();
+    make_with_tenants(world.store());
+    let store = world.store().clone();
+    let jobs = world.state_dir().join("jobs");
+    let deleted = Arc::new(AtomicBool::new(false));
+    let has_deleted = deleted.clone();
+    world.sandbox.on_request(move |request| {
+        let is_page = request.matches("GET", "/v1/objects?") && request.path.contains("tenant=b");
+        if is_page && request.status.is_some() && has_clear_with_archive(&jobs) {
+            let last = store.dump(NAME).into_iter().rfind(|it| it.tenant == "b");
+            store.put(NAME, "b", last.unwrap().id, None);
+            deleted.store(true, Ordering::SeqCst);
+        }
+    });
+
+    let clear = "col clear Article --force --method recreate --activate-tenants --backup-to saved";
+    let ended = world.run(clear).succeeds();
+    assert!(has_deleted.load(Ordering::SeqCst));
+    assert_eq!(world.store().count(NAME), 0);
+    assert!(!ended.has("without being counted"), "{ended:#?}");
+}
+
+/// True if one of the `jobs` is a clear that has made its archive.
+fn has_clear_with_archive(jobs: &Path) -> bool {
+    let folders = std::fs::read_dir(jobs).into_iter().flatten().flatten();
+    folders
+        .filter_map(|job| std::fs::read_to_string(job.path().join("state.json")).ok())
+        .any(|state| state.contains("last update archived"))
 }

@@ -1,15 +1,15 @@
 //! Counts the objects that an [`ActivatingSource`] reads in each tenant, and compares them with the server's counts.
 //!
 //! A tenant that the job has activated cannot be counted once it is inactive again, so it is compared before its window
-//! ends. If the numbers differ, a second listing of the ids may explain that. Each tenant that stays unexplained is
-//! counted in the job's state.
+//! ends. If the numbers differ, a second listing of the ids may explain that. A backup or a copy counts each tenant that
+//! stays unexplained in its state.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering;
 
 use super::{ActivatingSource, CollectionBackedSource};
 use crate::error::Result;
-use crate::job::{Lane, Receipt};
+use crate::job::{JobKind, Lane, Member, Receipt};
 use crate::listing::pages::Pages;
 use crate::live::handle::{CollectionHandle, Fields};
 use crate::model::{Key, Tenant};
@@ -90,7 +90,7 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
     }
 
     /// Compares the server's count of each tenant with the number of objects read, including those of the page `last`.
-    /// Adds the number of tenants that differ to the job's state.
+    /// Tells the client if any differs, and records how many do.
     pub(super) async fn record_count_mismatches(
         &self,
         lane: &Lane,
@@ -123,10 +123,19 @@ impl<S: CollectionBackedSource> ActivatingSource<S> {
         if uncounted > 0 {
             let why = "an activated tenant has another count than the objects that it lists";
             client.note_replica_lacks_objects(name, why.to_owned());
-            let note = UNCOUNTED_TENANTS.of_member(lane.member);
-            let before = note.of(&self.folder.state()?)?.unwrap_or(0);
-            self.folder
-                .update_state(|state| note.set(state, &(before + uncounted)))?;
+            self.add_uncounted_tenants(lane.member, uncounted)?;
+        }
+        Ok(())
+    }
+
+    /// Adds `count` to [`UNCOUNTED_TENANTS`] in a backup or a copy. No other job asks for this number, and a clear gives
+    /// the note another meaning.
+    fn add_uncounted_tenants(&self, member: Member, count: u64) -> Result<()> {
+        let state = self.folder.state()?;
+        if matches!(state.spec.identity.kind, JobKind::Backup | JobKind::Copy) {
+            let note = UNCOUNTED_TENANTS.of_member(member);
+            let total = note.of(&state)?.unwrap_or(0) + count;
+            self.folder.update_state(|state| note.set(state, &total))?;
         }
         Ok(())
     }
