@@ -217,3 +217,163 @@ damaged_archive() {
   local parts=("${archives[${#archives[@]} - 1]}"/objects/*)
   printf damage | dd of="${parts[0]}" bs=1 seek=100 conv=notrunc
 }
+
+# Backs up on ten dates. libfaketime is in the system, or where `.ci/thorough` unpacks it.
+ten_nights() {
+  local day folder library=
+  for folder in {/usr,/usr/local,"$TEST_DATA/../../target/tools/usr"}/lib*/{,*/}faketime; do
+    if [ -d "$folder" ]; then library=$folder; fi
+  done
+  [ -n "$library" ] || { echo "this page needs libfaketime"; return 1; }
+  for day in 2025-11-{29,30} 2025-12-{30,31} 2026-01-{09..14}; do
+    # A space in a path would split `LD_PRELOAD`.
+    TZ=UTC LD_LIBRARY_PATH=$library LD_PRELOAD=libfaketimeMT.so.1 FAKETIME="@$day 02:30:00" FAKETIME_DONT_FAKE_MONOTONIC=1 \
+      elysiactl col backup Article --format jsonl
+  done
+}
+
+a_loss_of_all_objects() {
+  one_backup
+  use_after --accept-loss "$(basename backups/Article_*.json)"
+  elysiactl col clear Article --method by-id --force
+  one_backup
+}
+
+interrupted_restore() {
+  one_backup
+  elysiactl col restore --latest Article --name Restored --rate 10/s --batch-size 10 &
+  until elysiactl col ls | grep -E 'Restored +[1-9]'; do
+    kill -0 $!
+    sleep 0.1
+  done
+  kill $!
+  wait $! || [ $? = 4 ]
+  use_after cancel "$(basename ~/.local/state/elysiactl/jobs/*)"
+}
+
+deleted_and_edited() {
+  write edited Article
+  write first Article
+  write second Article
+  one_backup
+  elysiactl col clear Article --where 'title in ["first", "second"]' --force
+  title=other write edited Article
+}
+
+restored_once() {
+  one_backup
+  elysiactl col restore --latest Article --name Restored --verify
+}
+
+imported_notes() {
+  table_of_notes
+  import_as_application notes.csv --schema notes.schema.json
+}
+
+table_of_another_program() {
+  printf '%s\n' 'id,body,embedding,author' '17,Sow in March.,"[0.5, 1]",Ada' > export.csv
+}
+
+profile_with_a_key() {
+  unset WEAVIATE_URL WEAVIATE_GRPC_URL
+  key_file
+  cat > "$config" << 'END'
+[profile.prod]
+url = "http://localhost:8080"
+grpc_url = "http://localhost:50051"
+api_key_file = "~/key"
+END
+}
+
+# From here on, `elysiactl` gets this value after this word, in place of the page's example.
+declare -A own_values
+use_after() {
+  own_values[$1]=$2
+  # shellcheck disable=SC2317
+  elysiactl() {
+    local words=() previous=none word
+    for word; do
+      words+=("${own_values[$previous]:-$word}")
+      previous=$word
+    done
+    command elysiactl "${words[@]}"
+  }
+}
+
+emptied_collection() {
+  elysiactl col clear Article --force --method by-id
+}
+
+# Empties `Article` between two backups with these flags, and gives `--at` a time before that.
+emptied_between_backups() {
+  elysiactl col backup "$@"
+  use_after --at "$(python3 -c 'from datetime import datetime, timezone; print(datetime.now(timezone.utc).isoformat())')"
+  local archives=("$BUCKET_FOLDER"/weaviate/Article_*)
+  use_after --accept-loss "$(basename "${archives[-1]}")"
+  # The time of an archive has whole seconds.
+  sleep 1
+  emptied_collection
+  elysiactl col backup "$@" 2> loss.log
+}
+
+emptied_night() {
+  emptied_between_backups --all -o s3://my-bucket/weaviate --verify
+}
+
+deleted_collection() {
+  elysiactl col backup --all -o s3://my-bucket/weaviate --verify
+  elysiactl col rm Article --force
+}
+
+# The stories name their servers and keys themselves.
+production() {
+  unset WEAVIATE_URL WEAVIATE_GRPC_URL
+  echo token | tee admin.key new-admin.key > drill.key
+}
+
+# A sandbox accepts no key of a user that a request has created.
+only_key_of_the_sandbox() {
+  [ -s nightly.key ]
+  echo token > nightly.key
+}
+
+printed_backup_role() {
+  production
+  awk '/^\{"name": "elysiactl-backup"/, /^\]\}/' "$TEST_DATA/../../docs/permissions.md" > role.json
+}
+
+# Sends a request to `prod`, as its administrator.
+post_to_prod() {
+  curl -fsS -H 'Authorization: Bearer token' -H 'Content-Type: application/json' "http://prod:8080/v1/$1" -d "$2"
+}
+
+new_collection() {
+  post_to_prod objects '{"class": "Review", "properties": {"title": "good"}}'
+}
+
+# The state in which the story of the setup ends.
+nightly_backups() {
+  printed_backup_role
+  post_to_prod authz/roles @role.json
+  post_to_prod users/db/nightly '{}'
+  post_to_prod users/db/shop '{}'
+  post_to_prod authz/users/nightly/assign '{"roles": ["elysiactl-backup"], "userType": "db"}'
+  echo token > nightly.key
+  elysiactl key new backup.key > backup.pub
+  echo AWS_REGION=us-east-1 > backup.env
+  export ELYSIACTL_ENV_FILE=~/backup.env
+  elysiactl config init --url http://prod:8080 --grpc-url http://prod:50051 --api-key-file nightly.key \
+    --encrypt-to @backup.pub --output s3://my-bucket/weaviate --cluster-label prod
+  elysiactl col backup
+}
+
+broken_night_and_lost_machines() {
+  nightly_backups
+  emptied_between_backups
+  unset ELYSIACTL_ENV_FILE
+  rm -r ~/.local/state "$config" backup.env backup.pub nightly.key
+}
+
+applications_switch() {
+  use_after cancel "$(elysiactl jobs ls --json | jq -rs 'map(select(.kind == "copy"))[0].id')"
+}

@@ -36,11 +36,11 @@ const SENTENCES: [(Excuse, &str); 13] = [
     ),
     (
         Excuse::BetweenTwoLooks,
-        "A migration can miss a tenant that is active only for a moment.",
+        "A live migration can miss a tenant that is active only for a moment.",
     ),
     (
         Excuse::NotReadBack,
-        "A plain copy does not read back the inactive tenants that it has just written.",
+        "Any other copy does not read back the inactive tenants that it has just written.",
     ),
     (
         Excuse::ReadOnlyOnce,
@@ -60,11 +60,11 @@ const SENTENCES: [(Excuse, &str); 13] = [
     ),
     (
         Excuse::AfterCutOver,
-        "Changes after the alias switch do not fail the verification of a migration.",
+        "Changes after the alias switch do not fail the verification of a live migration.",
     ),
     (
         Excuse::TenantDeletedInSource,
-        "A plain copy keeps a tenant that the source deletes meanwhile.",
+        "And it keeps a tenant that the source deletes meanwhile,",
     ),
     (
         Excuse::OwnCollection,
