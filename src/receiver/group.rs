@@ -24,7 +24,7 @@ use crate::recorded::RecordedJob;
 use crate::recorded::notes::CATCH_UP;
 use crate::session::{OperationFuture, Session, is_missing_permission_error, is_permanent_refusal};
 use crate::sync::Mutex;
-use crate::weaviate::{TenantState, TenantStatus};
+use crate::weaviate::{Client, TenantState, TenantStatus};
 
 /// One collection of a restore or a copy: its target, and the work of the stages that needs its source. Restore and
 /// copy each implement this trait.
@@ -38,6 +38,14 @@ pub(crate) trait Supplier: Send + Sync + Sized {
 
     /// False if the passes of the job write no objects to this collection.
     fn has_objects(&self) -> bool;
+
+    /// True if the source of this collection is small enough to be read beside others, and needs no write for that.
+    fn has_small_source(&self) -> bool;
+
+    /// The client of the source's server, if the source is a collection.
+    fn source_client(&self) -> Option<&Client> {
+        None
+    }
 
     /// The tenants to create in the target, each with the state that it should have when the job ends.
     fn tenants_to_create(&self, facts: &Self::Facts) -> Result<Vec<TenantState>>;
@@ -269,8 +277,8 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         Ok(due)
     }
 
-    /// Runs a stage for each collection in `due`, one after the other; the stage must not make them depend on each
-    /// other. The stages that end the job first repeat outdated checks. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
+    /// Runs a stage for each collection in `due`; the stage must not make them depend on each other. The stages that end
+    /// the job first repeat outdated checks. From the stage `Verify` on, borrowed tenants are deactivated afterwards.
     pub async fn run_stage_per_collection(
         &self,
         stage: Stage,
@@ -280,10 +288,7 @@ impl<'a, M: Supplier> Receiver<'a, M> {
         if matches!(stage, Stage::Settle | Stage::Release) {
             Box::pin(self.repeat_outdated_checks(job, &mut due)).await?;
         }
-        for (member, facts) in due {
-            let outcome = Box::pin(self.run_collection_stage(stage, job, member, facts)).await;
-            outcome.map_err(|error| error.of_member(member.target().member))?;
-        }
+        self.run_stage_in_order(stage, job, due).await?;
         if stage >= Stage::Verify {
             self.deactivate_borrowed_tenants().await?;
         }

@@ -55,6 +55,7 @@ mod last_check;
 mod plan;
 mod progress;
 mod schema;
+mod small_collections;
 mod stage;
 mod target_setup;
 mod writing;

@@ -58,6 +58,11 @@ impl Progress {
         self.retries.load(Ordering::Relaxed)
     }
 
+    /// Counts a retry that follows its failure without a delay.
+    pub(crate) fn count_retry(&self) {
+        self.retries.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// The same progress, with a listener for the operations that are retried.
     pub(crate) fn watched_by(self, listener: impl Fn(Turn) + Send + Sync + 'static) -> Self {
         Progress {

@@ -20,6 +20,7 @@ pub(crate) mod report;
 mod report_members;
 pub(crate) mod server;
 pub(crate) mod shares;
+pub(crate) mod side_by_side;
 pub(crate) mod subset;
 
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Locks that stay usable after a panic, the thread that renews a lease, and the end of a runtime.
+//! Locks that stay usable after a panic, the thread that renews a lease, the turns of collections to write, and the end
+//! of a runtime.
 //!
 //! After a panic under a lock, the standard library returns an error from every later lock call. In this program the
 //! data under a lock is consistent after each statement, so later callers can continue. The thread that panicked
@@ -6,6 +7,7 @@
 
 mod heartbeat;
 mod runtime;
+pub(crate) mod turns;
 
 use std::sync::{MutexGuard, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 

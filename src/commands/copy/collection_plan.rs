@@ -23,6 +23,8 @@ use crate::receiver::{
 };
 use crate::session::Session;
 use crate::session::server::Server;
+use crate::session::side_by_side::for_each_collection;
+use crate::sync::erased;
 use crate::weaviate::{
     Client, Collection, Role, with_multi_tenancy_enabled, with_names, without_references,
 };
@@ -67,13 +69,14 @@ impl Ends {
             }));
         }
         let source_version = lookup::connect_rest_and_grpc(session, &source).await?;
-        let mut sources = Vec::new();
-        for CopyOptions { collection, .. } in requests {
-            sources.push(
-                lookup::read_required_schema(session, &source, collection, source_version.clone())
-                    .await?,
-            );
-        }
+        let client = &*source;
+        let read_schema = |name| {
+            let version = source_version.clone();
+            erased(lookup::read_required_schema(session, client, name, version))
+        };
+        let names = Vec::from_iter(requests.iter().map(|it| &it.collection));
+        let sources =
+            for_each_collection(session, vec![client], names, |_| true, read_schema).await?;
         let version = lookup::connect_rest_and_grpc(session, &target).await?;
         let ends = |found| Ends {
             source: source.clone(),
@@ -83,10 +86,21 @@ impl Ends {
         };
         Ok(sources.into_iter().map(ends).collect())
     }
+
+    pub fn clients(&self) -> Vec<&Client> {
+        vec![&self.source, &self.target]
+    }
+
+    /// True if one count inspects the source, because it has neither tenants nor replicas.
+    fn is_quickly_inspected(&self) -> bool {
+        let definition = &self.found.definition;
+        definition.has_tenants().is_ok_and(|has| !has)
+            && definition.replicas().is_ok_and(|count| count <= 1)
+    }
 }
 
 /// What an unfinished copy has recorded about the source and the target of one collection.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct RecordedEnds {
     /// The tenants of the source that the unfinished job has activated. The new plan treats them as inactive, as they
     /// were before.
@@ -119,30 +133,27 @@ impl CollectionPlan {
     pub(super) async fn plan_each_collection(
         session: &Session,
         requests: &[CopyOptions],
-        ends: Vec<Ends>,
+        ends: &[Ends],
         known: Vec<RecordedEnds>,
     ) -> Result<Vec<Self>> {
         let names = requests
             .iter()
             .map(|it| (it.collection.clone(), it.name.clone()));
-        let renames = Renames::of(names)?;
-        let mut known = known.into_iter();
-        let mut group = Vec::new();
-        for (member, (request, ends)) in (0..).zip(requests.iter().zip(ends)) {
-            let known = known.next().unwrap_or_default();
-            group.push(
-                CollectionPlan::plan_one_collection(
-                    session,
-                    member,
-                    request,
-                    ends,
-                    known,
-                    renames.clone(),
-                )
-                .await?,
-            );
-        }
-        Ok(group)
+        let renames = &Renames::of(names)?;
+        let known = &known;
+        let clients = ends.first().map(Ends::clients).unwrap_or_default();
+        let is_small = |at: &usize| ends[*at].is_quickly_inspected();
+        let plan = |at: usize| {
+            erased(CollectionPlan::plan_one_collection(
+                session,
+                at as job::Member,
+                &requests[at],
+                ends[at].clone(),
+                known.get(at).cloned().unwrap_or_default(),
+                renames.clone(),
+            ))
+        };
+        for_each_collection(session, clients, 0..requests.len(), is_small, plan).await
     }
 
     async fn plan_one_collection(

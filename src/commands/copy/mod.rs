@@ -59,7 +59,9 @@ use crate::recorded::notes::SERVER_START_TIME;
 use crate::recorded::{ExactKind, RecordedJob};
 use crate::session::question::{Question, Risk};
 use crate::session::server::Server;
+use crate::session::side_by_side::for_each_collection;
 use crate::session::{ClaimedJob, Outcome, Session, Unfinished};
+use crate::sync::erased;
 pub(super) use cancel::cancel;
 use collection_plan::{CollectionPlan, Ends};
 pub(super) use job_settings::apply_recorded_options;
@@ -341,17 +343,13 @@ impl Operation for CopyOperation<'_> {
             None => Vec::new(),
         };
         let continued = earlier.filter(|it| it.will_be_resumed());
-        let mut group = CollectionPlan::plan_each_collection(
-            self.session,
-            &self.requests,
-            self.ends.clone(),
-            known,
-        )
-        .await
-        .map_err(|error| match continued {
-            Some(_) => unfinished_job::advise_restart_for_other_flags(error),
-            None => error,
-        })?;
+        let mut group =
+            CollectionPlan::plan_each_collection(self.session, &self.requests, &self.ends, known)
+                .await
+                .map_err(|error| match continued {
+                    Some(_) => unfinished_job::advise_restart_for_other_flags(error),
+                    None => error,
+                })?;
 
         let added = self.access.map(Transfer::wanted_rules);
         for (member, planned) in (0..).zip(&mut group) {
@@ -429,15 +427,24 @@ impl Operation for CopyOperation<'_> {
     ) -> Result<()> {
         let session = self.session;
         refuse_locking_out_roles(group, earlier)?;
-        for planned in group {
-            session.show_plan(&build_displayed_plan(planned));
-            planned
-                .run_checks_before_copy(session, group, earlier)
-                .await?;
-        }
+        let ends = self.source_and_target_clients()?;
+        for_each_collection(
+            session,
+            ends.clients(),
+            group,
+            |planned| planned.seen.is_small(),
+            |planned| {
+                erased(async move {
+                    session.show_plan(&build_displayed_plan(planned));
+                    planned
+                        .run_checks_before_copy(session, group, earlier)
+                        .await
+                })
+            },
+        )
+        .await?;
         self.refuse_used_or_dangling_targets(group, earlier).await?;
         // Name both servers, because either address may come from the environment.
-        let ends = self.source_and_target_clients()?;
         let source = ends.source.address();
         let target = ends.target.address();
         if source != target {

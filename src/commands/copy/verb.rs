@@ -28,7 +28,7 @@ use crate::recorded::notes::CATCH_UP;
 use crate::session::rejects::{self, RejectGroup};
 use crate::session::{OperationFuture, add_to_report};
 use crate::sync::erased;
-use crate::weaviate::{TenantState, TenantStatus};
+use crate::weaviate::{Client, TenantState, TenantStatus};
 
 /// A running copy of one or more collections, as the engine's verb.
 pub(super) struct Copy<'a> {
@@ -297,22 +297,22 @@ impl Verb for Copy<'_> {
             .prepare_collections_for_pass(pass, job, &facts.members)
             .await?;
         if pass == Pass::Objects {
-            let mut ends = Vec::new();
-            for (member, facts) in &open {
-                let opened = member.open_objects_pass(job, facts).await;
-                let (source, sink) = opened.map_err(|error| error.of_member(member.number))?;
-                let sink = member.wrap_in_training_sink(sink, job, facts)?;
-                let made = facts.result_of_create_stage()?;
-                let objects = member.seen.count;
-                erased(
-                    member
-                        .target
-                        .record_uptime_before_writes(job, made, objects),
-                )
+            let ends = self
+                .receiver
+                .read_each_collection(job, open.clone(), |member, facts| {
+                    erased(async move {
+                        let opened = member.open_objects_pass(job, facts).await;
+                        let (source, sink) =
+                            opened.map_err(|error| error.of_member(member.number))?;
+                        let sink = member.wrap_in_training_sink(sink, job, facts)?;
+                        let made = facts.result_of_create_stage()?;
+                        let target = &member.target;
+                        let objects = member.seen.count;
+                        erased(target.record_uptime_before_writes(job, made, objects)).await?;
+                        Ok((member.number, (source, sink)))
+                    })
+                })
                 .await?;
-
-                ends.push((member.number, (source, sink)));
-            }
             let (sources, sinks) = Group::of(ends).unzip();
             let expected = open
                 .iter()
@@ -390,6 +390,14 @@ impl Supplier for CollectionCopy<'_> {
 
     fn has_objects(&self) -> bool {
         !self.is_standby
+    }
+
+    fn has_small_source(&self) -> bool {
+        self.seen.is_small()
+    }
+
+    fn source_client(&self) -> Option<&Client> {
+        Some(&self.source)
     }
 
     fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {

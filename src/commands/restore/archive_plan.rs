@@ -12,7 +12,7 @@ use super::group::{self, Group};
 use super::precheck::{Precheck, selection};
 use super::replacement_checks::would_accept_replace;
 use super::{ArchivePlan, RestoreOperation, foreign_file_gaps, questions};
-use crate::archive::Selection;
+use crate::archive::{Archive, Selection};
 use crate::commands::request::RestoreOptions;
 use crate::compare::diff::RestoredPart;
 use crate::earlier::Earlier;
@@ -26,28 +26,42 @@ use crate::receiver::{
     refuse_unconfirmed_vectorization,
 };
 use crate::session::Session;
+use crate::session::side_by_side::{for_each_collection, is_small_collection};
 use crate::storage::{OpenStorageCache, StorageWriteOptions};
+use crate::sync::erased;
 use crate::weaviate::{Client, Collection};
+
+/// True if the archive may be read beside others. Another program's file may have to be sorted, so it is never small.
+pub(super) fn is_small_archive(archive: &Archive) -> bool {
+    archive.is_ours() && is_small_collection(archive.object_count(), archive.tenants().len())
+}
 
 impl RestoreOperation<'_> {
     /// Looks up the target collection of every archive on the server, and returns a plan for each archive.
     pub(in crate::commands) async fn plan_targets(&self) -> Result<Vec<ArchivePlan>> {
         let client = &self.client;
         let group = &self.group;
-        let policy = self.session.context().policy;
-        let find_all = Box::pin(async {
-            let mut found = Vec::new();
-            for (request, part) in self.requests.iter().zip(&group.parts) {
-                let look = || {
-                    let there = client.collection(&part.name);
-                    client.prefetch_during_if_remote(
-                        there,
-                        request.check_read_permission(client, &part.name),
-                    )
-                };
-                found.push(policy.run("find the collection", look).await?);
-            }
-            Ok(found)
+        let policy = &self.session.context().policy;
+        let targets = Vec::from_iter(self.requests.iter().zip(&group.parts));
+        // This begins after the first answer, which shows whether the server is remote.
+        let find_all = Box::pin(async move {
+            for_each_collection(
+                self.session,
+                vec![&**client],
+                targets,
+                |_| true,
+                |(request, part)| {
+                    let look = move || {
+                        let there = client.collection(&part.name);
+                        client.prefetch_during_if_remote(
+                            there,
+                            request.check_read_permission(client, &part.name),
+                        )
+                    };
+                    erased(policy.run("find the collection", look))
+                },
+            )
+            .await
         });
         let (version, found) = lookup::connect_grpc_during(self.session, client, find_all).await?;
         group.plan_each_archive(&self.requests, client, &version, found)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 use super::ambiguous_files::refuse_ambiguous_file;
+use super::archive_plan::is_small_archive;
 use super::collection_restore::CollectionRestore;
 use super::expired::leave_out_expired_objects;
 use super::facts::{MemberFacts, RestoreFacts};
@@ -36,9 +37,10 @@ use crate::receiver::{self, Receiver, Target, VectorModelChange, check_reference
 use crate::recorded::notes::IMPORT;
 use crate::session::question::{Question, Risk};
 use crate::session::shares::SHARE;
+use crate::session::side_by_side::for_each_collection;
 use crate::session::{ClaimedJob, Outcome, Session};
 use crate::storage::OpenStorageCache;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, erased};
 
 impl RestoreOperation<'_> {
     /// Compares each collection that `--replace` changes with its archive, unless the `earlier` job has done so and the
@@ -220,12 +222,21 @@ impl Operation for RestoreOperation<'_> {
         )?);
         in_use.warnings.iter().for_each(|why| session.warn(why));
         receiver::refuse_targets_used_through_alias(session, &self.client, earlier).await?;
-        for planned in plans_with_anything_to_restore(group) {
-            session.show_plan(&plan(planned));
-            planned
-                .check_permissions_and_vector_cost(session, earlier)
-                .await?;
-        }
+        for_each_collection(
+            session,
+            vec![&*self.client],
+            plans_with_anything_to_restore(group),
+            |planned| is_small_archive(&planned.archive),
+            |planned| {
+                erased(async move {
+                    session.show_plan(&plan(planned));
+                    planned
+                        .check_permissions_and_vector_cost(session, earlier)
+                        .await
+                })
+            },
+        )
+        .await?;
         check_reference_properties(session, &target_plans(group)).await
     }
 

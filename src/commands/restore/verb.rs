@@ -7,6 +7,7 @@ use tokio::sync::OnceCell;
 
 use crate::archive::Contents;
 use crate::commands::request::RestoreOptions;
+use crate::commands::restore::archive_plan::is_small_archive;
 use crate::commands::restore::collection_restore::CollectionRestore;
 use crate::commands::restore::dangling_references::record_lacking_references;
 use crate::commands::restore::facts::{MemberFacts, RestoreFacts};
@@ -320,28 +321,31 @@ impl Verb for Restore<'_> {
 
         let state = self.receiver.folder.state()?;
         let mut of_shares = None::<Vec<_>>;
-        for (member, facts) in open {
-            let source = member.open_archive_source(facts).await;
-            let source = source.map_err(|it| it.of_member(member.number))?;
-            let objects = facts.selected_archive_part()?.expected;
-            if let Some((lanes, _)) =
-                choose_lane_and_share_counts(&state, &member.session.tuning, objects)?
-            {
+        let opened = self
+            .receiver
+            .read_each_collection(job, open, |member, facts| {
+                erased(async move {
+                    let source = member.open_archive_source(facts).await;
+                    let source = source.map_err(|it| it.of_member(member.number))?;
+                    let objects = facts.selected_archive_part()?.expected;
+                    let sink = member.open_first_pass_sink(job, facts)?;
+                    if member.has_objects() {
+                        let made = facts.result_of_create_stage()?;
+                        let target = &member.target;
+                        erased(target.record_uptime_before_writes(job, made, objects)).await?;
+                    }
+                    Ok((member.number, objects, source, sink))
+                })
+            });
+        for (number, objects, source, sink) in opened.await? {
+            let tuning = &self.receiver.session.tuning;
+            if let Some((lanes, _)) = choose_lane_and_share_counts(&state, tuning, objects)? {
                 let lanes = source.split_into_even_ranges(lanes).into_iter();
-                let lanes = lanes.map(|range| (member.number, range));
+                let lanes = lanes.map(|range| (number, range));
                 of_shares.get_or_insert_default().extend(lanes);
             }
-            sources.push((member.number, source));
-            sinks.push((member.number, member.open_first_pass_sink(job, facts)?));
-            if member.has_objects() {
-                let made = facts.result_of_create_stage()?;
-                erased(
-                    member
-                        .target
-                        .record_uptime_before_writes(job, made, objects),
-                )
-                .await?;
-            }
+            sources.push((number, source));
+            sinks.push((number, sink));
             expected += objects;
         }
 
@@ -415,6 +419,10 @@ impl Supplier for CollectionRestore<'_> {
 
     fn has_objects(&self) -> bool {
         !self.request.skip_data && self.archive.header().contents != Contents::SchemaOnly
+    }
+
+    fn has_small_source(&self) -> bool {
+        is_small_archive(&self.archive)
     }
 
     fn tenants_to_create(&self, facts: &MemberFacts) -> Result<Vec<TenantState>> {

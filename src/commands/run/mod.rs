@@ -39,6 +39,7 @@ use crate::recorded::{RunState, is_resumable_exit_code};
 use crate::retry::Policy;
 use crate::session::question::Confirm;
 use crate::session::server::{Server, Servers};
+use crate::session::side_by_side::InOrderOfCollections;
 use crate::session::{Outcome, Session};
 use crate::storage::OpenStorageCache;
 use open::{Run, check_destinations};
@@ -98,7 +99,8 @@ impl Caller {
         named: NamedBy<'a>,
     ) -> BoxFuture<'a, Outcomes> {
         Box::pin(async move {
-            let session = request.limits.session_with_limits(&self.session);
+            let mut session = request.limits.session_with_limits(&self.session);
+            session.reporter = Arc::new(InOrderOfCollections(session.reporter));
             let driver = Driver {
                 is_resumed_by_id: !matches!(named, NamedBy::Options),
                 ..Driver::new(&session, request, &*self.confirm)
@@ -455,10 +457,10 @@ impl Caller {
     /// memory.
     fn session_for_concurrent_job(&self, session: &Session, slot: usize, slots: usize) -> Session {
         Session {
-            reporter: self
-                .slots
-                .as_ref()
-                .map_or(session.reporter.clone(), |reporter| reporter(slot)),
+            reporter: match &self.slots {
+                Some(reporter) => Arc::new(InOrderOfCollections(reporter(slot))),
+                None => session.reporter.clone(),
+            },
             // Each job gets its own count of progress, so that the progress of one does not make another one retry for
             // ever.
             policy: Policy {

@@ -20,6 +20,7 @@ use crate::live::tenants::presence::TenantStateTracker;
 use crate::model::{CollectionName, Tenant};
 use crate::pipe::Selection;
 use crate::session::Session;
+use crate::session::side_by_side::is_small_collection;
 use crate::weaviate::{Client, Incarnation, TenantState, TenantStatus};
 
 /// The note in a job's state that holds a hash of the names of the tenants that `--tenant` selected at the job's start.
@@ -201,6 +202,18 @@ impl InspectedSource {
     /// find are in tenants that are not counted yet.
     pub fn is_size_unknown(&self) -> bool {
         self.count == 0 && !self.to_activate.is_empty()
+    }
+
+    /// True if the collection may be read beside others: it is small, and has neither replicas nor tenants that the job
+    /// may activate.
+    pub fn is_small(&self) -> bool {
+        is_small_collection(self.count, self.tenants.len())
+            && (self.tenants.is_empty() || !self.presence.may_activate)
+            && self
+                .live
+                .definition
+                .replicas()
+                .is_ok_and(|count| count <= 1)
     }
 
     /// The tenants that the job reads and that are active, so that it need not activate them.

@@ -9,8 +9,14 @@ use futures_util::stream::FuturesUnordered;
 use super::Client;
 use crate::error::{Error, Reaction, Result};
 use crate::sync::erased;
+use crate::weaviate::http::group_pause::GroupPause;
 
 impl Client {
+    /// What the command has learnt from its groups of requests to this server.
+    pub(crate) fn group_pause(&self) -> &GroupPause {
+        &self.http.shared.group_pause
+    }
+
     /// The number of tenants that may be asked at the same time now: up to `most` on a remote server, and the `usual`
     /// number on a local one and after a group has met trouble.
     pub(crate) fn group_size(&self, usual: usize, most: usize) -> usize {
@@ -84,7 +90,7 @@ impl Client {
 }
 
 /// True if the request itself is not the cause of the error, and the server has not asked for a delay.
-fn may_repeat_now(error: &Error) -> bool {
+pub(crate) fn may_repeat_now(error: &Error) -> bool {
     matches!(
         error.reaction(),
         Reaction::Transient { after: None } | Reaction::TimedOut { after: None }

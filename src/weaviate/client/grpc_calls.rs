@@ -40,7 +40,7 @@ impl Client {
     ) -> Result<Bytes> {
         erased(async move {
             if method.timeout_kind() == TimeoutKind::Write {
-                self.run_pre_write_check(false)?;
+                self.run_pre_write_check(false).await?;
             }
             match self
                 .http

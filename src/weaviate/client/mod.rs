@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::error::{Error, Kind, Result};
 use crate::model::CollectionName;
 use crate::retry::Policy;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, turns};
 use crate::weaviate::capabilities::Release;
 use crate::weaviate::grpc::{GrpcClient, Method as GrpcMethod};
 use crate::weaviate::http::connection::{Connection, Transport};
@@ -25,7 +25,8 @@ use crate::weaviate::tenant_memory::TenantListCache;
 
 mod absence;
 pub(in crate::weaviate) mod confirmations;
-mod groups;
+pub(in crate::weaviate) mod contact;
+pub(in crate::weaviate) mod groups;
 mod grpc_calls;
 pub(in crate::weaviate) mod id_spellings;
 mod parts;
@@ -34,6 +35,7 @@ mod send;
 pub(in crate::weaviate) mod server_facts;
 
 use confirmations::{GrpcConfirmations, SameServerEvidence};
+use contact::ContactSlot;
 use id_spellings::IdSpellings;
 use server_facts::{CachedServerInfo, CountMethodAvailability, GrpcRetrySchedule, MissingReplicas};
 
@@ -76,6 +78,7 @@ pub struct Client {
     /// The average size of the objects listed last over REST, in bytes; 0 before the first listing.
     usual_object: AtomicUsize,
     gate: Option<PreWriteCheck>,
+    contact: ContactSlot,
 }
 
 impl Client {
@@ -124,6 +127,7 @@ impl Client {
             is_known_ready: AtomicBool::new(earlier.is_some()),
             usual_object: AtomicUsize::new(0),
             gate: None,
+            contact: ContactSlot::default(),
         })
     }
 
@@ -142,9 +146,11 @@ impl Client {
         self.http.policy.get_or_init(|| policy);
     }
 
-    /// Runs the [`PreWriteCheck`], and fails if it forbids the write. If the check itself fails, only the change of a
-    /// setting (`is_setting`) may proceed, because a write block must end whatever else fails.
-    pub(in crate::weaviate) fn run_pre_write_check(&self, is_setting: bool) -> Result<()> {
+    /// Makes other collections give way to a write, runs the [`PreWriteCheck`], and fails if that forbids the write. If the
+    /// check itself fails, only the change of a setting (`is_setting`) may proceed, because a write block must end whatever
+    /// else fails.
+    pub(in crate::weaviate) async fn run_pre_write_check(&self, is_setting: bool) -> Result<()> {
+        turns::run_alone_to_write().await;
         match self.gate.as_ref().map(|gate| gate()) {
             Some(Err(error)) if error.kind() == Kind::Locked || !is_setting => Err(error),
             _ => Ok(()),
@@ -174,13 +180,12 @@ impl Client {
     }
 
     /// A new client for the same server that may continue while replicas are missing. It shares what this one knows
-    /// about replicated collections and about the lists of tenants.
-    pub(crate) fn new_allowing_degraded(&self) -> Result<Self> {
+    /// about replicated collections and about the lists of tenants, and takes over from `earlier`.
+    fn new_allowing_degraded(&self, earlier: Option<&Client>) -> Result<Self> {
         let connection = Connection {
             allow_degraded: true,
             ..self.http.connection.clone()
         };
-        let earlier = self.is_successor.then_some(self);
         let mut client = Client::reusing_earlier_client(earlier, &connection, self.role())?
             .with_replicas(&self.replicas)?;
         client.replicated = self.replicated.clone();

@@ -34,7 +34,8 @@ impl Client {
                 self.check_and_cache_ready().await?;
             }
             if patience == TimeoutKind::Write {
-                self.run_pre_write_check(method == Method::PUT && path.starts_with("schema/"))?;
+                self.run_pre_write_check(method == Method::PUT && path.starts_with("schema/"))
+                    .await?;
                 self.http
                     .shared
                     .schema_changes

@@ -1,12 +1,14 @@
 //! Decides how large the groups of requests to a remote server may be: a group that meets trouble gives way.
 //!
-//! A *group* is a set of requests, each about one tenant, that wait together only to save round trips. It needs more
-//! connections than single requests, and on a link that breaks, none of its replies may be whole. So after a failed or
-//! dropped reply of a group, a command sends no groups for a *pause*. Each pause is twice as long as the one before it.
-//! Then groups grow again by one request for each answer.
+//! A *group* is a set of requests, each about one tenant or collection, that wait together only to save round trips. It
+//! needs more connections than single requests, and on a link that breaks, none of its replies may be whole. So after a
+//! failed or dropped reply of a group, a command sends no groups for a *pause*. Each pause is twice as long as the one
+//! before it. Then groups grow again by one request for each answer.
 //!
 //! A pause is counted in answers, so it does not pass during an outage. A request that a limit refuses, and that
 //! succeeds when it is repeated, has not failed: `throttle` deals with that.
+
+use tokio::sync::Notify;
 
 use crate::sync::Mutex;
 
@@ -15,7 +17,10 @@ const FIRST_PAUSE_ANSWERS: usize = 128;
 
 /// What one command has learnt from the groups that it has sent to one server.
 #[derive(Default)]
-pub(in crate::weaviate) struct GroupPause(Mutex<PauseState>);
+pub(crate) struct GroupPause {
+    state: Mutex<PauseState>,
+    has_begun: Notify,
+}
 
 #[derive(Default)]
 struct PauseState {
@@ -28,12 +33,12 @@ struct PauseState {
 }
 
 /// A group whose requests are under way until this is dropped.
-pub(in crate::weaviate) struct OpenGroup<'a>(&'a GroupPause);
+pub(crate) struct OpenGroup<'a>(&'a GroupPause);
 
 impl GroupPause {
     /// The number of requests that may wait together now: from the `usual` number without groups up to `most`.
     pub fn group_size(&self, usual: usize, most: usize) -> usize {
-        let state = self.0.lock();
+        let state = self.state.lock();
         if state.length == 0 {
             return most;
         }
@@ -43,32 +48,43 @@ impl GroupPause {
 
     /// Makes every failed request count as trouble of a group, until the result is dropped.
     pub fn open_group(&self) -> OpenGroup<'_> {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.open_groups += 1;
         state.has_opened_group = true;
         OpenGroup(self)
     }
 
     pub fn note_answer(&self) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.answers = state.answers.saturating_add(1);
     }
 
     /// Records a transient failure of any request, which begins a pause if a group is open.
     pub fn note_failure(&self) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if state.open_groups > 0 {
             state.begin_unless_paused();
+            self.has_begun.notify_waiters();
         }
     }
 
     pub fn has_opened_group(&self) -> bool {
-        self.0.lock().has_opened_group
+        self.state.lock().has_opened_group
     }
 
     /// Begins a pause, because a reply of a group cannot be used.
     pub fn note_dropped_reply(&self) {
-        self.0.lock().begin_unless_paused();
+        self.state.lock().begin_unless_paused();
+        self.has_begun.notify_waiters();
+    }
+
+    /// Waits until a pause begins. Returns at once during a pause.
+    pub async fn wait_until_paused(&self) {
+        let has_begun = self.has_begun.notified();
+        let is_paused = self.state.lock().is_paused();
+        if !is_paused {
+            has_begun.await;
+        }
     }
 }
 
@@ -88,7 +104,7 @@ impl PauseState {
 
 impl Drop for OpenGroup<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().open_groups -= 1;
+        self.0.state.lock().open_groups -= 1;
     }
 }
 

@@ -137,6 +137,12 @@ impl Http {
         self.has_answered.load(Ordering::Relaxed) && !self.is_near.load(Ordering::Relaxed)
     }
 
+    /// Makes later requests over REST use the connections of `other`, which has the same settings.
+    pub fn use_connections_of(&self, other: &Http) {
+        let sender = other.sender();
+        *self.sender.lock() = sender;
+    }
+
     /// Makes later requests over REST use new connections.
     pub fn reconnect(&self) -> Result<()> {
         *self.sender.lock() = self.connection.build_http_client()?;

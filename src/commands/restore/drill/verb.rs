@@ -28,6 +28,7 @@ use crate::proof::{IntactArchive, announce_check_from_start};
 use crate::receiver::{self, TargetFacts};
 use crate::session::facts::require_stage_result;
 use crate::session::{Session, add_to_report};
+use crate::sync::erased;
 use crate::weaviate::Client;
 
 #[derive(Clone, Copy, Debug)]
@@ -95,15 +96,18 @@ impl Drill<'_> {
         )
     }
 
-    async fn measure_recalls(&self, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
-        let mut all = Vec::new();
-        for (member, facts) in self.restore.receiver.members.iter().zip(&facts.members) {
-            let name = &member.archive.header().collection;
-            let doing = &format!("measure the recall of `{name}`");
-            self.session.reporter.event(&Event::Stage { doing });
-            all.push(Box::pin(recall::measure_recall(member, facts)).await?);
-        }
-        Ok(all)
+    async fn measure_recalls(&self, job: &Job, facts: &RestoreFacts) -> Result<Vec<Vec<Recall>>> {
+        let receiver = &self.restore.receiver;
+        let all = Vec::from_iter(receiver.members.iter().zip(&facts.members));
+        let recalls = receiver.read_each_collection(job, all, |member, facts| {
+            erased(async move {
+                let name = &member.archive.header().collection;
+                let doing = &format!("measure the recall of `{name}`");
+                member.session.reporter.event(&Event::Stage { doing });
+                recall::measure_recall(member, facts).await
+            })
+        });
+        recalls.await
     }
 
     /// The result of the drill for each collection, and the summary of the whole job.
@@ -343,7 +347,7 @@ impl Verb for Drill<'_> {
                     own.dangling =
                         Box::pin(count_provably_dangling_rejects(member, own, &is_whole)).await?;
                 }
-                facts.recalls = Some(self.measure_recalls(&facts.restore).await?);
+                facts.recalls = Some(self.measure_recalls(job, &facts.restore).await?);
             }
             Stage::Record => self.record_results(job, &facts)?,
             Stage::Remove => {

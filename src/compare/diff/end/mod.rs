@@ -41,7 +41,7 @@ use crate::model::{CollectionName, Definition, Tenant};
 use crate::pipe::{Budget, Selection, Source, TenantMove};
 use crate::retry::Policy;
 use crate::session::Session;
-use crate::weaviate::{Client, Connection, Consistency, Replicas, Role};
+use crate::weaviate::{Client, Connection, Consistency, Replicas, Role, new_client_for_comparison};
 pub(super) use scope::Scope;
 
 /// The size of a page of objects when a comparison reads several tenants or ranges of a live collection in parallel.
@@ -141,7 +141,9 @@ impl InspectedEnd {
         name: &CollectionName,
     ) -> Result<Self> {
         // A majority of the replicas is enough for a comparison; the result says so.
-        inspect_collection(session, Arc::new(client.new_allowing_degraded()?), name).await
+        let policy = session.context().policy;
+        let own = policy.run("reach the server", || new_client_for_comparison(client));
+        inspect_collection(session, Arc::new(own.await?), name).await
     }
 
     /// True for a live collection and for an archive of elysiactl; false for a file that another program wrote.

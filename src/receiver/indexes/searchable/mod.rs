@@ -32,6 +32,7 @@ use crate::receiver::indexes::state::RecentWrites;
 use crate::receiver::indexes::written_keys::WrittenKeysToSearchFor;
 use crate::recorded::notes::SKIPS_INDEX_WAIT;
 use crate::session::OperationFuture;
+use crate::sync::turns;
 
 /// What the stage `MakeSearchable` needs from the restore or the copy that has written the objects: their keys, and a
 /// way to write them again.
@@ -250,6 +251,7 @@ impl<'a> MakeSearchableStage<'a> {
         let mut doubted = reindexer.keys_needing_repair();
         doubted.retain(|key| tenants.contains(&key.tenant));
         if !doubted.is_empty() {
+            turns::run_alone_to_write().await;
             self.searched.reset_for_tenants(tenants)?;
             self.announce_reindexing_and_activate_tenants(&doubted)
                 .await?;
@@ -262,6 +264,7 @@ impl<'a> MakeSearchableStage<'a> {
             Box::pin(self.check.learn_ids_for_flushes(tenants, &mut keys)).await?;
         }
 
+        let flush_turn = turns::wait_for_flush_turn().await;
         if self.check.hidden_queue.is_ignored {
             self.check.flush_indexes(tenants).await?;
             if let Some(queued) = self.check.queued_vector_count(tenants).await? {
@@ -271,6 +274,7 @@ impl<'a> MakeSearchableStage<'a> {
         }
 
         Box::pin(self.await_replicas_or_reindex(tenants, is_flushed && doubted.is_empty())).await?;
+        drop(flush_turn);
         let has_seen_gaps = Box::pin(self.await_hidden_queue(tenants)).await?;
         if reindexer.replica_outage_count() > Some(0) {
             self.searched.reset_for_tenants(tenants)?;

@@ -14,6 +14,7 @@ use crate::live::indexes::{Findings, GraphDoubt, MAX_MENDS, Miss, OtherWriters, 
 use crate::model::{Key, Tenant};
 use crate::receiver::indexes::written_keys::WrittenKeysToSearchFor;
 use crate::session::OperationFuture;
+use crate::sync::turns;
 use crate::weaviate::{Index, Recognise};
 
 /// How many objects the job reindexes before it checks again that the target is still its own collection.
@@ -150,6 +151,8 @@ impl MakeSearchableStage<'_> {
         found: Findings,
         is_first: bool,
     ) -> Result<()> {
+        // This comes before any record of the repair, which a step that gives way would leave behind.
+        turns::run_alone_to_write().await;
         let target = self.target;
         let check = &self.check;
         let reindexer = &self.target.indexing.reindexer;
