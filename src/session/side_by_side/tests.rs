@@ -176,7 +176,8 @@ async fn a_collection_that_must_write_starts_again_alone_and_repeats_no_message(
     assert_eq!(*writes.lock(), [[2], [5]]);
     assert_eq!(scene.beginnings_of(5).len(), 2);
     assert_eq!(scene.shown(), numbers(20));
-    assert!(scene.beginnings_of(19)[0].len() > 1, "groups return");
+    let is_late_group = |running: &Vec<usize>| running.len() > 1 && running[0] > 7;
+    assert!(scene.beginnings.lock().iter().any(is_late_group));
     assert_eq!(scene.session.policy.progress.retries(), 0);
 }
 

@@ -14,6 +14,7 @@ mod downloads;
 mod elsewhere;
 mod ends;
 mod far;
+mod far_collections;
 mod far_tenants;
 mod first_reset;
 mod gateways;

@@ -3,7 +3,7 @@
 //! The rules of a single page are tested beside `weaviate/read/source/small_tenants/mod.rs`.
 
 mod costs;
-mod sweep;
+pub(super) mod sweep;
 mod trouble;
 
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ fn assert_archived(world: &World) {
 
 /// Measures how many requests of one kind the server has at the same time. It delays them, so that they overlap.
 #[derive(Clone, Default)]
-struct Crowd(Arc<Mutex<CrowdState>>);
+pub(super) struct Crowd(Arc<Mutex<CrowdState>>);
 
 #[derive(Default)]
 struct CrowdState {
@@ -75,7 +75,7 @@ struct CrowdState {
 }
 
 impl Crowd {
-    fn of(world: &World, method: &'static str, path: &'static str) -> Crowd {
+    pub fn of(world: &World, method: &'static str, path: &'static str) -> Crowd {
         let late = Fault::Stall(Some(Duration::from_millis(150)));
         world
             .sandbox
@@ -108,7 +108,7 @@ impl Crowd {
         state.most_objects = state.most_objects.max(state.open.values().sum());
     }
 
-    fn most_requests(&self) -> usize {
+    pub fn most_requests(&self) -> usize {
         self.0.lock().unwrap().most_requests
     }
 

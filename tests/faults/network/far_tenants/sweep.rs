@@ -11,7 +11,7 @@ use super::{assert_archived, make_copy, world_with};
 const TENANTS: usize = 10;
 
 #[derive(Clone, Debug)]
-enum Interruption {
+pub enum Interruption {
     Kill,
     Fault(Fault),
 }
@@ -70,7 +70,12 @@ fn sweep(words: &str) {
 }
 
 /// Runs the job to its end, with a resume after a kill. Returns false if it has fewer requests.
-fn run_interrupted(world: &World, words: &str, request: u64, interruption: &Interruption) -> bool {
+pub fn run_interrupted(
+    world: &World,
+    words: &str,
+    request: u64,
+    interruption: &Interruption,
+) -> bool {
     let Interruption::Fault(fault) = interruption else {
         let ended = world.run_killed(words, request, ("", ""), Moment::After);
         if ended.signal.is_none() {
