@@ -1,11 +1,12 @@
 //! The architecture rules: modules import only from lower layers and never in cycles. sled, clap, indicatif and backoff
-//! are each used in one module only. Only `cli` prints.
+//! are each used in one module only. Only `cli` prints. No type spreads over more files.
 //!
 //! The sources are read as text, without comments, literals and test modules.
 
 mod circles;
 mod shape;
 mod source;
+mod spread;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

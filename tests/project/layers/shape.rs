@@ -68,26 +68,31 @@ fn there_are_no_cycles_hidden_imports_or_climbing_commands() {
     assert_eq!(climbing_commands(&imports), [""; 0], "imports that go up");
 }
 
-/// The imports by which the transport of `weaviate` depends on the calls that are built on it.
+/// The imports by which the transport of `weaviate` depends on the client and the calls that are built on it. Without them
+/// it cannot name a type that has a check.
 fn climbing_transport(files: &[(String, String)]) -> Vec<String> {
-    let is_in = |module: &[String], parts: [&str; 2]| match module {
+    let is_in = |module: &[String], parts: &[&str]| match module {
         [top, part, ..] => top == "weaviate" && parts.contains(&part.as_str()),
         _ => false,
     };
     Imports::of(&sources(files))
         .pairs()
-        .filter(|(here, there)| is_in(here, ["http", "grpc"]) && is_in(there, ["api", "checks"]))
+        .filter(|(here, _)| is_in(here, &["http", "grpc"]))
+        .filter(|(_, there)| is_in(there, &["api", "checks", "client"]))
         .map(|(here, there)| format!("{} -> {}", here.join("/"), there.join("/")))
         .collect()
 }
 
 #[test]
-fn the_transport_imports_neither_calls_nor_checks() {
+fn the_transport_imports_no_client_call_or_check() {
     let mut files = product();
     files.retain(|(path, _)| path.starts_with("weaviate/"));
     assert!(!files.is_empty());
     assert_eq!(climbing_transport(&files), [""; 0]);
     let climbing = [
+        ("weaviate/mod.rs", "mod client; pub use client::Client;"),
+        ("weaviate/client.rs", "use super::http::Http;"),
+        ("weaviate/http.rs", "use crate::weaviate::Client;"),
         ("weaviate/grpc.rs", "use super::checks::mode::Item;"),
         (
             "weaviate/checks/mode.rs",
@@ -97,7 +102,10 @@ fn the_transport_imports_neither_calls_nor_checks() {
     let climbing = climbing.map(|(path, text)| (path.to_owned(), text.to_owned()));
     assert_eq!(
         climbing_transport(&climbing),
-        ["weaviate/grpc -> weaviate/checks/mode"]
+        [
+            "weaviate/grpc -> weaviate/checks/mode",
+            "weaviate/http -> weaviate/client"
+        ]
     );
 }
 
