@@ -3,7 +3,10 @@
 //! `session::side_by_side` runs the steps. A collection whose checks activate tenants or compare replicas is never
 //! small, because they write, or depend on the node that answers.
 
+use std::sync::atomic::Ordering;
+
 use crate::job::Job;
+use crate::receiver::Target;
 use crate::receiver::group::{Receiver, Supplier};
 use crate::receiver::stage::{Stage, TargetFacts};
 use crate::session::OperationFuture;
@@ -31,24 +34,37 @@ impl<M: Supplier> Receiver<'_, M> {
         )
     }
 
-    /// Runs a stage for each collection in `due`. Unless the stage is a check, they all run alone.
+    /// Keeps the retries so far from making the job search for its objects in the collections that it has created and
+    /// not yet written to. Call this right before the first pass. It does nothing unless collections may have run side by
+    /// side, because only then may the job itself have caused retries, by meeting a limit on connections.
+    pub fn discount_retries_before_writes(&self, job: &Job) {
+        let is_remote = self.clients().iter().any(|it| it.has_high_latency());
+        if self.members.len() == 1 || !is_remote {
+            return;
+        }
+        let retries = self.session.policy.progress.retries();
+        for target in self.targets() {
+            if target.is_created_by_this_attempt.load(Ordering::Relaxed)
+                && !target.may_have_received_batches(job)
+            {
+                target
+                    .indexing
+                    .retries_before_writes
+                    .get_or_init(|| retries);
+            }
+        }
+    }
+
+    /// Runs a stage for each collection in `due`.
     pub(super) fn run_stage_in_order<'s>(
         &'s self,
         stage: Stage,
         job: &'s Job,
         due: Vec<(&'s M, &'s mut M::Facts)>,
     ) -> OperationFuture<'s, ()> {
-        let is_check = matches!(
-            stage,
-            Stage::CheckConflicts
-                | Stage::MakeSearchable
-                | Stage::Count
-                | Stage::Compare
-                | Stage::Verify
-        );
         let due = Vec::from_iter(due.into_iter().map(|(member, facts)| DueCollection {
             member,
-            is_small: is_check && is_small(job, member, facts),
+            is_small: may_run_side_by_side(stage, member.target()) && is_small(job, member, facts),
             facts: tokio::sync::Mutex::new(facts),
         }));
         erased(async move { self.run_stage_of_each(stage, job, &due).await.map(drop) })
@@ -93,6 +109,18 @@ struct DueCollection<'s, M: Supplier> {
     is_small: bool,
     /// The lock lends the facts to each attempt of the collection's step.
     facts: tokio::sync::Mutex<&'s mut M::Facts>,
+}
+
+/// True if the stage is a check that this target may go through beside others.
+fn may_run_side_by_side(stage: Stage, target: &Target<'_>) -> bool {
+    if stage == Stage::MakeSearchable {
+        // Without searches there is little to gain, and one refused connection would make them necessary.
+        return target.needs_search_check().unwrap_or(false);
+    }
+    matches!(
+        stage,
+        Stage::CheckConflicts | Stage::Count | Stage::Compare | Stage::Verify
+    )
 }
 
 fn is_small<M: Supplier>(job: &Job, member: &M, facts: &M::Facts) -> bool {

@@ -313,6 +313,7 @@ impl Verb for Copy<'_> {
                     })
                 })
                 .await?;
+            self.receiver.discount_retries_before_writes(job);
             let (sources, sinks) = Group::of(ends).unzip();
             let expected = open
                 .iter()

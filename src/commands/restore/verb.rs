@@ -348,6 +348,7 @@ impl Verb for Restore<'_> {
             sinks.push((number, sink));
             expected += objects;
         }
+        self.receiver.discount_retries_before_writes(job);
 
         let ends = Ends::new(Group::of(sources), Group::of(sinks));
         let is_far = self

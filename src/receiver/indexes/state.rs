@@ -42,6 +42,8 @@ pub(crate) struct IndexingState {
     pub(super) early: Mutex<EarlyResults>,
     pub(super) no_queue: NoQueueAnswerCache,
     rewritten: OnceLock<Arc<RewrittenObjects>>,
+    /// The number of the job's retries that are no sign of lost writes, because they came before the first one.
+    pub(in crate::receiver) retries_before_writes: OnceLock<u64>,
 }
 
 /// The tenants and keys of the objects that a job has written since the stage `MakeSearchable` last ran. The next run
@@ -68,6 +70,7 @@ impl IndexingState {
             early: Mutex::default(),
             no_queue: NoQueueAnswerCache::default(),
             rewritten: OnceLock::new(),
+            retries_before_writes: OnceLock::new(),
         })
     }
 }
@@ -180,9 +183,10 @@ impl Target<'_> {
     /// since, or through a retried request or a node's outage in this attempt.
     fn has_lost_server_contact(&self) -> Result<bool> {
         let state = self.folder.cached_state()?;
+        let harmless_retries = self.indexing.retries_before_writes.get().copied();
         Ok((RESUME_COUNT.is_in(&state) || REPLACES_A_JOB.is_in(&state))
             && !self.has_run_search_stage()
-            || self.session.policy.progress.retries() > 0
+            || self.session.policy.progress.retries() > harmless_retries.unwrap_or(0)
             || self.indexing.reindexer.replica_outage_count() > Some(0))
     }
 
@@ -226,7 +230,7 @@ impl Target<'_> {
 
     /// True if the job must search for its written objects, because some may be missing from the indexes or `--verify`
     /// asks for it.
-    pub(super) fn needs_search_check(&self) -> Result<bool> {
+    pub(in crate::receiver) fn needs_search_check(&self) -> Result<bool> {
         Ok(self.may_have_index_gaps()? || stage::WANTED.is_in(&*self.folder.cached_state()?))
     }
 

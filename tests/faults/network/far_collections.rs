@@ -116,15 +116,21 @@ fn a_later_collection_repairs_its_index_and_says_so() {
 
 #[test]
 #[ignore = "thorough"]
-fn a_restore_gets_through_a_limit_of_five_connections() {
+fn a_limit_of_five_connections_costs_a_restore_neither_grpc_nor_a_search() {
     let sources = Sources::new(9);
-    let world = sources.new_server().far_away();
-    let rest = Relay::limited(&world.sandbox.url(), 5, Surplus::IsClosed).url;
-    let grpc = Relay::limited(&world.sandbox.grpc_url(), 5, Surplus::IsClosed).url;
-    let restore = format!("{} --url {rest} --grpc-url {grpc}", sources.restore());
-    let ended = world.run(&restore).succeeds();
-    assert!(!ended.has("using REST"), "{ended:#?}");
-    sources.assert_copied(&world);
+    for verifies in [true, false] {
+        let world = sources.new_server().far_away();
+        let rest = Relay::limited(&world.sandbox.url(), 5, Surplus::IsClosed).url;
+        let grpc = Relay::limited(&world.sandbox.grpc_url(), 5, Surplus::IsClosed).url;
+        let mut restore = format!("{} -v --url {rest} --grpc-url {grpc}", sources.restore());
+        if !verifies {
+            restore = restore.replace(" --verify", "");
+        }
+        let ended = world.run(&restore).succeeds();
+        assert!(!ended.has("using REST"), "{ended:#?}");
+        assert_eq!(ended.has("searches find"), verifies, "{ended:#?}");
+        sources.assert_copied(&world);
+    }
 }
 
 /// Runs the job once for each request and interruption in the sample.
