@@ -4,7 +4,8 @@
 Starts its own servers on loopback. Needs Linux, nginx and the package weaviate-client; rows with a store need --minio.
 Rows of the group `fast` run one after another and need a release build. Those of `slow` mostly wait, and run side by side.
 Exits with 1 if a job fails or a search misses an object. Speeds are printed beside their goals, and are not judged.
-The rows with tenants also fail if a job needs too many more bytes or time-outs than with --baseline.
+The rows with tenants also fail if a job needs too many more bytes or time-outs than with --baseline, and those with
+collections if it needs too many more bytes.
 """
 
 import argparse
@@ -22,7 +23,7 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--server", type=Path, required=True, help="the program of a Weaviate server")
     parser.add_argument("--program", type=Path, default="target/release/elysiactl")
-    parser.add_argument("--baseline", type=Path, help="an earlier release, against which the rows with tenants are judged")
+    parser.add_argument("--baseline", type=Path, help="an earlier release, against which the rows with tenants or collections are judged")
     parser.add_argument("--minio", type=Path, help="the program of a MinIO server")
     parser.add_argument("--only", nargs="+", choices=["fast", "slow", *FAST, *SLOW], default=["fast", "slow"])
     parser.add_argument("--objects", type=int, default=100_000, help="for the far rows")

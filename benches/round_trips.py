@@ -13,6 +13,8 @@ The shapes:
   plain       6,400 objects without tenants
   heavy       200 tenants of ten tiny objects, followed by 48 of ten objects of 500 kB; compare its memory
   large       ten tenants of 66 objects of 300 kB, of which `partial-merge` compares the first ones
+  20-collections   20 collections of 20 objects, which one `copy` and one `verified-restore` move together
+  200-collections  ten times as many; after the first shape, it may need at most ten times its round trips
 
 The job `sync` finds no changes. It and `copy` wait until the source is a minute old, because they read newer objects again.
 
@@ -34,7 +36,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from link_bench.chain import ChainLink
@@ -61,6 +63,10 @@ class Shape:
     heavy_tenants: int = 0
     heavy_bytes: int = 500_000
     has_graphql: bool = True
+    collections: int = 1
+
+    def sources(self) -> list[str]:
+        return [f"{SOURCE}{number:03}" for number in range(self.collections)] if self.collections > 1 else [SOURCE]
 
     def tenants(self) -> list[str]:
         return [f"tenant-{number:04}" for number in range(len(self.counts))] if self.has_tenants else [""]
@@ -88,6 +94,8 @@ SHAPES = {
     "plain": Shape([6400], has_tenants=False),
     "heavy": Shape([10] * 248, heavy_tenants=48),
     "large": Shape([66] * 10, heavy_tenants=10, heavy_bytes=300_000),
+    "20-collections": Shape([20], has_tenants=False, collections=20),
+    "200-collections": Shape([20], has_tenants=False, collections=200),
 }
 
 RESTORE = f"col restore --from archive --latest {SOURCE} --name {TARGET}"
@@ -105,10 +113,16 @@ JOBS = {
     "sync": f"col copy {SOURCE} {STANDBY} --sync",
     "partial-merge": "col restore first.json --merge --on-conflict skip --force",
 }
+# The jobs for a shape with several collections. The name of each target ends in `Target`.
+JOBS_OF_COLLECTIONS = {
+    "verified-restore": f"col restore --from archive --all --name-suffix {TARGET} --verify",
+    "copy": f"col copy * --to : --name-suffix {TARGET}",
+}
 # The most round trips that a job may take, by shape.
 LIMITS = {
     "small": {"backup": 80, "verified-backup": 160, "restore": 100, "verified-restore": 290, "merge": 360, "replace": 430, "check": 170, "copy": 260, "clear": 370},
     "few": {"growing-backup": 110, "sync": 160},
+    "20-collections": {"verified-restore": 400, "copy": 460},
 }
 # The most megabytes that a job may download, by shape.
 DOWNLOAD_LIMITS = {"large": {"partial-merge": 25}}
@@ -142,6 +156,8 @@ class Site:
     port: int
     folder: Path
     filled_at: float = 0
+    # The round trips of each measured job.
+    round_trips: dict[str, int] = field(default_factory=dict)
 
     def write(self, objects: Sequence[dict[str, object]]) -> None:
         reply = servers.must(self.port, "POST", "batch/objects?consistency_level=ALL", {"objects": objects})
@@ -154,22 +170,22 @@ class Site:
             states = [{"name": it, "activityStatus": status} for it in names[start : start + 100]]
             servers.must(self.port, "PUT", f"schema/{name}/tenants", states)
 
-    def fill_source(self) -> None:
+    def fill_source(self, name: str) -> None:
         shape = self.shape
-        servers.must(self.port, "POST", "schema", shape.schema(SOURCE))
+        servers.must(self.port, "POST", "schema", shape.schema(name))
         for at, (tenant, count) in enumerate(zip(shape.tenants(), shape.counts, strict=True)):
             if tenant:
-                servers.must(self.port, "POST", f"schema/{SOURCE}/tenants", [{"name": tenant}])
+                servers.must(self.port, "POST", f"schema/{name}/tenants", [{"name": tenant}])
             is_heavy = at >= len(shape.counts) - shape.heavy_tenants
             texts = (random.randbytes(shape.heavy_bytes // 2 if is_heavy else 5).hex() for _ in range(count))
-            if objects := [new_object(SOURCE, tenant, number, text) for number, text in enumerate(texts)]:
+            if objects := [new_object(name, tenant, number, text) for number, text in enumerate(texts)]:
                 # The object with the number 0 is the first of its tenant.
                 for it, sorted_id in zip(objects, sorted(str(it["id"]) for it in objects), strict=True):
                     it["id"] = sorted_id
                 self.write(objects)
         self.filled_at = time.monotonic()
         if not shape.is_active:
-            self.set_states(SOURCE, "COLD")
+            self.set_states(name, "COLD")
 
     def listed(self, name: str) -> Iterator[tuple[int, str]]:
         """The property `number` and a digest of each object, without the program."""
@@ -213,6 +229,7 @@ class Site:
             megabytes = work(ports, link)
             seconds, count = time.monotonic() - began, link.client.value
             downloaded = link.moved[DOWN] / 1e6
+        self.round_trips[name] = count
         memory = f", {megabytes:.0f} MB of memory" if megabytes else ""
         round_trips = f"{count} round trips{at_most(limits.round_trips)}"
         download = f"{downloaded:.1f} MB downloaded{at_most(limits.megabytes)}"
@@ -261,6 +278,17 @@ class Site:
             servers.must(self.port, "DELETE", f"schema/{TARGET}")
         return is_kept
 
+    def measure_job_of_collections(self, job: str, limits: Limits) -> bool:
+        words = JOBS_OF_COLLECTIONS[job]
+        if job == "copy":
+            time.sleep(max(0, self.filled_at + TRUSTED_AGE - time.monotonic()))
+        is_kept = self.measure(job, lambda ports, _: self.run(ports, words), limits)
+        for source in self.shape.sources():
+            if list(self.listed(source + TARGET)) != list(self.listed(source)):
+                sys.exit(f"after `{words}`, {source}{TARGET} has other objects")
+            servers.must(self.port, "DELETE", f"schema/{source}{TARGET}")
+        return is_kept
+
     def measure_script(self) -> None:
         plain = importlib.import_module("plain_tenants")
         file = self.folder / "tenants.jsonl"
@@ -273,7 +301,8 @@ class Site:
         self.measure("script, writing", lambda ports, _: plain.write(ports, self.shape.schema(TARGET), file), Limits())
 
 
-def measure_shape(options: argparse.Namespace, name: str) -> bool:
+def measure_shape(options: argparse.Namespace, name: str, measured: dict[str, dict[str, int]]) -> bool:
+    """`measured` has the round trips of the earlier shapes by job, and gets those of this one."""
     print(name, flush=True)
     shape = SHAPES[name]
     with tempfile.TemporaryDirectory() as folder:
@@ -282,10 +311,19 @@ def measure_shape(options: argparse.Namespace, name: str) -> bool:
         cluster.settings = {"DISABLE_GRAPHQL": str(not shape.has_graphql).lower()}
         with cluster:
             site = Site(options, shape, cluster.port(1), Path(folder))
-            site.fill_source()
-            source = list(site.listed(SOURCE))
-            site.run_directly(f"col backup {SOURCE} -o archive")
+            measured[name] = site.round_trips
+            for collection in shape.sources():
+                site.fill_source(collection)
+            site.run_directly(f"col backup {SOURCE}* -o archive" if shape.collections > 1 else f"col backup {SOURCE} -o archive")
             round_trips, downloads = LIMITS.get(name, {}), DOWNLOAD_LIMITS.get(name, {})
+            if name == "200-collections":
+                round_trips = {job: 10 * count for job, count in measured.get("20-collections", {}).items()}
+            if shape.collections > 1:
+                jobs = [job for job in options.jobs if job in JOBS_OF_COLLECTIONS]
+                results = [site.measure_job_of_collections(job, Limits(round_trips.get(job))) for job in jobs]
+                return all(results)
+
+            source = list(site.listed(SOURCE))
             jobs = [job for job in options.jobs if job != "script"]
             results = [site.measure_job(job, source, Limits(round_trips.get(job), downloads.get(job))) for job in jobs]
             if "script" in options.jobs and shape.has_tenants:
@@ -302,7 +340,8 @@ def main() -> int:
     parser.add_argument("--shapes", nargs="+", choices=SHAPES, default=[*LIMITS, *DOWNLOAD_LIMITS])
     parser.add_argument("--jobs", nargs="+", choices=[*JOBS, "script"], default=[*JOBS, "script"])
     options = parser.parse_args()
-    results = [measure_shape(options, name) for name in options.shapes]
+    measured: dict[str, dict[str, int]] = {}
+    results = [measure_shape(options, name, measured) for name in options.shapes]
     return 0 if all(results) else 1
 
 

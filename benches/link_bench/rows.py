@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 
-from link_bench import tenants
+from link_bench import many_collections, tenants
 from link_bench.data import Address, Data, read
 from link_bench.progress import progress
 from link_bench.relay import Link
@@ -171,5 +171,8 @@ SLOW: dict[str, Callable[[Trial], None]] = {
     "tenants-queued": lambda trial: tenants.behind_limit(trial, closes_surplus=False),
     "tenants-refused": lambda trial: tenants.behind_limit(trial, closes_surplus=True),
     "tenants-cuts": tenants.over_breaking_link,
+    "collections-queued": lambda trial: many_collections.behind_limit(trial, closes_surplus=False),
+    "collections-refused": lambda trial: many_collections.behind_limit(trial, closes_surplus=True),
+    "collections-cuts": many_collections.over_breaking_link,
 }
 WITH_STORE = {"store-cuts", "stall", "round-trips"}
