@@ -1,7 +1,5 @@
 //! Writes `docs/commands.md` from the parser, and checks the length and order of the help.
 
-use std::collections::BTreeMap;
-
 use clap::{Arg, Command};
 use support::program::{World, start};
 
@@ -9,9 +7,10 @@ use crate::docs::pages;
 
 const HEAD: &str = "# Commands\n\n\
     <!-- Written by `UPDATE_DOCS=1 cargo test --test project docs::` from the program's own help. -->\n\n\
-    `-h` shows the flags of a command that most people need; `--help` shows all, with examples. Most flags can also be\n\
-    set [in the environment](settings.md#environment). [Shared flags](#shared-flags) and those of\n\
-    [every job](#flags-of-every-job) and [every command](#flags-of-every-command) are described once, at the end.\n\
+    Each command has examples and its flags, in the groups of its `--help`; `-h` shows only the flags that most people need.\n\
+    The flags that [every job](#flags-of-every-job) takes, such as `--rate`, and those of\n\
+    [every command](#flags-of-every-command), such as `--url`, are at the end.\n\
+    Most flags can also be set [in the environment](settings.md#environment).\n\n\
     `elysiactl help -k PAGE` prints a page of this manual, `help -k PAGE#SECTION` one section, and `help -k` their list.\n";
 
 /// The commands that run jobs.
@@ -25,12 +24,22 @@ const JOBS: [&str; 7] = [
     "jobs finish",
 ];
 
+/// The group of the arguments without a heading, which comes first.
+const UNGROUPED: &str = "argument";
+
 /// An argument in a table.
-#[derive(Clone, PartialEq)]
+#[derive(Clone)]
 struct Row {
-    /// The long name; `None` for a positional argument.
-    flag: Option<String>,
+    /// The heading under which `--help` lists the argument.
+    group: String,
     line: String,
+}
+
+impl Row {
+    /// True if one of the rows has the same argument and meaning, in whatever group.
+    fn is_among(&self, rows: &[Row]) -> bool {
+        rows.iter().any(|row| row.line == self.line)
+    }
 }
 
 /// The commands without commands below them, with their words.
@@ -62,7 +71,7 @@ fn row(arg: &Arg) -> Row {
     let meaning = meaning.replace('|', "\\|");
     let usage = arg.to_string().replace('|', "\\|");
     Row {
-        flag: arg.get_long().map(str::to_owned),
+        group: arg.get_help_heading().unwrap_or(UNGROUPED).to_lowercase(),
         line: format!("| `{}{usage}` | {meaning} |\n", short.unwrap_or_default()),
     }
 }
@@ -74,48 +83,44 @@ fn rows(command: &Command, is_global: bool) -> Vec<Row> {
     all.map(row).collect()
 }
 
-fn table(rows: &[Row]) -> String {
-    if rows.is_empty() {
-        return String::new();
-    }
-    let lines: String = rows.iter().map(|row| row.line.as_str()).collect();
-    format!("\n| argument | meaning |\n|---|---|\n{lines}")
-}
-
-/// For each flag, the row that most commands have, if several have it. The rows are sorted by flag.
-fn shared_rows(tables: &[Vec<Row>]) -> Vec<Row> {
-    let mut by_flag: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
-    for row in tables.iter().flatten() {
-        if let Some(flag) = &row.flag {
-            by_flag.entry(flag.as_str()).or_default().push(row);
+/// A table for each group of the rows, in the order in which the groups first occur.
+fn tables(rows: &[Row]) -> String {
+    let mut groups: Vec<&str> = Vec::new();
+    for row in rows {
+        if !groups.contains(&row.group.as_str()) {
+            groups.push(&row.group);
         }
     }
-    let mut shared = Vec::new();
-    for rows in by_flag.values() {
-        let uses = |row: &Row| rows.iter().filter(|other| other.line == row.line).count();
-        let usual = rows.iter().copied().max_by_key(|row| uses(row));
-        shared.extend(usual.filter(|row| uses(row) > 1).cloned());
-    }
-    shared
-}
+    groups.sort_by_key(|group| *group != UNGROUPED);
 
-/// The description of a command, the table of its own arguments, and the names of its shared flags.
-fn section(path: &str, command: &Command, rows: &[Row], shared: &[Row]) -> String {
-    let about = command.get_long_about().or(command.get_about()).unwrap();
-    let about = about.to_string().replacen("\n\n", ". ", 1);
-    let mut text = format!("\n## {path}\n\n{}.\n", about.trim_end_matches('.'));
-
-    let (common, own): (Vec<Row>, Vec<Row>) =
-        rows.iter().cloned().partition(|row| shared.contains(row));
-    text.push_str(&table(&own));
-    let flags = common.iter().filter_map(|row| row.flag.as_deref());
-    let flags: Vec<String> = flags.map(|flag| format!("`--{flag}`")).collect();
-    if !flags.is_empty() {
-        let lines: Vec<String> = flags.chunks(8).map(|line| line.join(", ")).collect();
-        let list = lines.join(",\n");
-        text.push_str(&format!("\n[Shared](#shared-flags): {list}\n"));
+    let mut text = String::new();
+    for group in groups {
+        text.push_str(&format!("\n| {group} | meaning |\n|---|---|\n"));
+        let members = rows.iter().filter(|row| row.group == group);
+        text.extend(members.map(|row| row.line.as_str()));
     }
     text
+}
+
+/// The examples in the help of a command, one in each line.
+fn examples(command: &Command) -> String {
+    let help = command.clone().render_help().to_string();
+    let paragraph = help.split("\n\n").find(|text| text.starts_with("Example"));
+    let lines = paragraph.expect("an example").lines().skip(1);
+    Vec::from_iter(lines.map(str::trim)).join("\n")
+}
+
+/// The description of a command, its examples and its arguments.
+fn section(path: &str, command: &Command, rows: &[Row]) -> String {
+    let about = command.get_long_about().or(command.get_about()).unwrap();
+    let about = about.to_string().replacen("\n\n", ". ", 1);
+    // The examples name made-up jobs and servers, so they are no `sh` block. A test of the flags parses them.
+    format!(
+        "\n## {path}\n\n{}.\n\n```text\n{}\n```\n{}",
+        about.trim_end_matches('.'),
+        examples(command),
+        tables(rows)
+    )
 }
 
 #[test]
@@ -127,26 +132,19 @@ fn the_reference_of_the_commands_is_current() {
     let jobs: Vec<Vec<Row>> = jobs.map(|(_, job)| rows(job, false)).collect();
     assert_eq!(jobs.len(), JOBS.len());
     let mut of_every_job = jobs[0].clone();
-    of_every_job.retain(|row| jobs.iter().all(|rows| rows.contains(row)));
-
-    let mut tables = Vec::new();
-    for (path, command) in &leaves {
-        let mut own = rows(command, false);
-        own.retain(|row| !(JOBS.contains(&&**path) && of_every_job.contains(row)));
-        tables.push(own);
-    }
-    let shared = shared_rows(&tables);
+    of_every_job.retain(|row| jobs.iter().all(|rows| row.is_among(rows)));
 
     let mut text = HEAD.to_owned();
-    for ((path, command), own) in leaves.iter().zip(&tables) {
-        text.push_str(&section(path, command, own, &shared));
+    for (path, command) in &leaves {
+        let mut own = rows(command, false);
+        own.retain(|row| !(JOBS.contains(&&**path) && row.is_among(&of_every_job)));
+        text.push_str(&section(path, command, &own));
     }
     text.push_str(&format!(
-        "\n## Shared flags\n{}\n## Flags of every job\n\nThese apply to `{}`.\n{}\n## Flags of every command\n{}",
-        table(&shared),
+        "\n## Flags of every job\n\nThese apply to `{}`.\n{}\n## Flags of every command\n{}",
         JOBS.join("`, `"),
-        table(&of_every_job),
-        table(&rows(&program, true))
+        tables(&of_every_job),
+        tables(&rows(&program, true))
     ));
     pages::is_current(&pages::root().join("docs/commands.md"), &text);
 }

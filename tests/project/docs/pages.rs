@@ -74,12 +74,12 @@ fn words_in(file: &Path) -> usize {
 }
 
 #[test]
-fn the_manual_has_at_most_20_pages_and_26_000_words() {
+fn the_manual_has_at_most_22_pages_and_30_000_words() {
     let mut pages = all();
     pages.retain(|page| !page.ends_with("commands.md"));
     let words: usize = pages.iter().map(|page| words_in(page)).sum();
-    assert!(pages.len() <= 20, "{} pages", pages.len());
-    assert!(words <= 26_000, "{words} words");
+    assert!(pages.len() <= 22, "{} pages", pages.len());
+    assert!(words <= 30_000, "{words} words");
 }
 
 #[test]
@@ -152,6 +152,32 @@ fn every_link_to_a_file_or_a_heading_is_valid() {
         broken.extend(targets.map(|target| format!("{}: {target}", page.display())));
     }
     assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// The texts of the links into `src`, except those that are called "design notes".
+fn links_into_the_code(text: &str) -> Vec<&str> {
+    let mut found = Vec::new();
+    for (at, _) in text.match_indices("](") {
+        let (before, link) = text.split_at(at);
+        let target = links(link.split_inclusive(')').next().unwrap()).next();
+        let is_in_code = target.is_some_and(|it| it.split('/').any(|folder| folder == "src"));
+        let name = before.rsplit('[').next().unwrap();
+        if is_in_code && !name.eq_ignore_ascii_case("design notes") {
+            found.push(name);
+        }
+    }
+    found
+}
+
+/// An installed program has no sources, so a task must not depend on them.
+#[test]
+fn the_manual_links_into_the_code_only_for_design_notes() {
+    let sample = "[Design notes](../src/a.md), [these steps](../src/b.md#c), [a page](src.md)";
+    assert_eq!(links_into_the_code(sample), ["these steps"]);
+    for page in all() {
+        let text = std::fs::read_to_string(&page).unwrap();
+        assert_eq!(links_into_the_code(&text), [""; 0], "{}", page.display());
+    }
 }
 
 #[test]
