@@ -52,7 +52,9 @@ class Job:
     stages: str = ""  # These are all stages of the job in order. A stage in brackets is not recorded.
     stage: str = ""  # If this is set, only the requests of this stage or pass count.
     once: str = ""  # If this is set, requests count only once it is in the name of a job's file, or in its `state.json`.
+    # With `again`, it applies only to the resumes.
     code: int = 0  # the exit code of its last resume
+    meanwhile: Callable | None = None  # This runs before each resume in `again`.
 
 
 def import_articles(world):
@@ -496,7 +498,7 @@ def cut_power(world):
 
     def restart():
         world.write("Note", "active", [1])
-        change_replies(world, "GET /v1/cluster/statistics", lambda it: it["statistics"][0].update(initialLastAppliedIndex=3))
+        restart_server(world)
 
     lose_everything(world)
     world.seconds_ahead = 5  # The note gets an update time from before the references, by the server's clock.
@@ -677,12 +679,243 @@ def leave_restarted_backup(world):
     remove(world.root / "state")
 
 
+def leave_damaged_restore(world):
+    """The restore of the newer of two archives has stopped, because that one is damaged."""
+    for _ in range(2):
+        back_up_to_vault(world)
+    damaged = max(world.root.glob("vault/Article_*"))
+    damaged.write_bytes(damaged.read_bytes().replace(b'"14"', b'"41"'))
+    world.request("DELETE", "/v1/schema/Article")
+    ended, code = world.run("col restore --from vault --latest Article")
+    assert code == 13, (code, ended)
+
+
 REMAINS_BY_COMMIT = {
+    "85151deb": {"damaged": leave_damaged_restore},
     "7ffc802b": REMAINS,
     "3aae6228": {
         "unmeasured-run": leave_unmeasured_run,
         "unmeasured-copy": leave_unmeasured_copy,
         "restarted": leave_restarted_backup,
+    },
+}
+
+
+def set_shard_status(world, status):
+    shard = world.call("GET", "/v1/schema/Article/shards")[0]["name"]
+    world.call("PUT", f"/v1/schema/Article/shards/{shard}", {"status": status})
+
+
+def write_after_switch(world):
+    """After the switch, the source accepts a write and gets a new property."""
+
+    def disturb():
+        set_shard_status(world, "READY")
+        world.write("Article", "", [91])
+        world.call("POST", "/v1/schema/Article/properties", {"name": "late", "dataType": ["text"]})
+
+    world.call("POST", "/v1/aliases", {"alias": "Live", "class": "Article"})
+    after(world, "POST /v1/aliases", disturb)
+
+
+def unblock_during_read(world):
+    """The shard accepts writes for longer than the half minute after which a backup looks at it."""
+
+    def unblock():
+        set_shard_status(world, "READY")
+        time.sleep(16)
+
+    after(world, PAGE, unblock)
+    after(world, PAGE + ".*after=", lambda: time.sleep(16))
+    after(world, PAGE + f".*after={uuid.UUID(int=12)}", lambda: set_shard_status(world, "READONLY"))
+
+
+def start_filling(world):
+    """A restore into `Article` is unfinished when the backup starts. It is not part of the recording."""
+    world.request("DELETE", "/v1/schema/Article")
+    world.job = Job("", BATCH, 3)
+    world.run(f"col restore in/Article.json.zst {SMALL}")
+    world.seen = 0
+    (restore,) = world.root.glob("state/elysiactl/jobs/*/state.json")
+    after(world, PAGE, lambda: remove(restore.parent))
+
+
+def use_activated_tenant(world):
+    """An application writes to the tenant that the backup has activated, a second later by the server's clock."""
+
+    def write():
+        time.sleep(1)
+        world.write("Note", "cold", [91])
+
+    after(world, "PUT /v1/schema/Note/tenants", write)
+
+
+def deactivate_during_read(world):
+    world.set_inactive("Note", ["cold"], "HOT")
+    after(world, PAGE + ".*tenant=cold", lambda: world.set_inactive("Note", ["cold"], "COLD"))
+
+
+def lose_a_node(world):
+    replicate_without_counts(world)
+    change_replies(world, "GET /v1/cluster/statistics", lambda it: it["statistics"][2].update(status="UNAVAILABLE"))
+    change_replies(world, "GET /v1/schema/Article/shards", lambda it: it[0]["per_node_status"].pop("node3"))
+
+
+def restart_server(world):
+    change_replies(world, "GET /v1/cluster/statistics", lambda it: it["statistics"][0].update(initialLastAppliedIndex=3))
+
+
+def hide_for_good(world):
+    """The alias is lost with `Article`. The server restarts after the first batch, and no repair lets searches find object 8."""
+
+    def hide(reply):
+        for hits in ((reply.get("data") or {}).get("Get") or {}).values():
+            hits[:] = [it for it in hits if it.get("_additional", {}).get("id") != str(uuid.UUID(int=8))]
+
+    world.request("DELETE", "/v1/aliases/Live")
+    after(world, BATCH, lambda: restart_server(world))
+    change_replies(world, "POST /v1/graphql", hide)
+
+
+def create_unchecked_graph(world):
+    """No search can find the islands of this graph, so a restore flushes it after each batch."""
+    create_memos(world, vectorIndexType="hnsw", vectorIndexConfig={"distance": "dot"})
+    world.write("Memo", "", range(1, 11))
+
+
+def refuse_flushes(world):
+    """The API key may not delete, and the server restarts after the first batch."""
+    relay = world.relay
+    world.relay = lambda method, *rest: (403, b"{}") if method == "DELETE" else relay(method, *rest)
+    after(world, BATCH, lambda: restart_server(world))
+
+
+def create_bare_copy(world):
+    """`Copy` lacks the property of `Article`."""
+    return world.call("POST", "/v1/schema", {"class": "Copy", "vectorizer": "none"})
+
+
+def create_copy_with_extra_vector(world):
+    definition = create_bare_copy(world)
+    extra = {"vectorizer": {"none": {}}, "vectorIndexType": "flat"}
+    world.call("PUT", "/v1/schema/Copy", definition | {"vectorConfig": {"extra": extra}})
+
+
+def copy_journal_at_first_batch(world):
+    create_bare_copy(world)
+    jobs = world.root / "state/elysiactl/jobs"
+    change_replies(world, BATCH, lambda _: time.sleep(1))  # The state then has the number of a later commit.
+    after(world, BATCH, lambda: shutil.copytree(next(jobs.glob("*/journal")), world.root.with_name("journal")))
+
+
+def roll_back_journal(world):
+    (journal,) = world.root.glob("state/elysiactl/jobs/*/journal")
+    remove(journal)
+    world.root.with_name("journal").rename(journal)
+
+
+def refuse_drill(world):
+    back_up_to_vault(world)
+    relay = world.relay
+    world.relay = lambda *request: (401, b"{}") if " ".join(request[:2]).startswith(BATCH) else relay(*request)
+    after(world, "DELETE /v1/schema/", lambda: setattr(world, "relay", relay))
+
+
+def save_base(world):
+    world.output(f"col backup Article -o out --differential --encrypt-to {RECIPIENT} {world.label()}")
+    for path in [*world.root.glob("out/.*.report.html*"), world.root / "state/elysiactl/jobs"]:
+        remove(path)
+    time.sleep(1)
+    world.write("Article", "", [-2])
+
+
+def restore_older_archive(world):
+    """`Article` is edited and saved, and then an archive from before that edit is restored."""
+    time.sleep(1)
+    world.write("Article", "", [-2])
+    world.backup(f"col backup Article -o in --compression zstd {world.label()}", "Edited.json.zst")
+    for path in [*world.root.glob("in/.*"), world.root / "state"]:
+        remove(path)
+    world.request("DELETE", "/v1/schema/Article")
+    world.output("col restore in/Article.json.zst")
+
+
+# Each of these is killed as soon as it has the note in `once`, or has its notes from the start.
+MIGRATION = f"col copy Article Copy --block-writes --force {SMALL}"
+BLOCKED_BACKUP = f"col backup Article -o out --block-writes --block-writes-at-most 1h {SMALL}"
+SKIPPING_BACKUP = f"col backup Note -o out --skip-inactive {SMALL}"
+FORCED_COPY = f"col copy Article Copy --merge --force-schema --verify --force {SMALL}"
+DRILL = "backups drill Article --from vault --same-cluster"
+FINDINGS_BY_COMMIT = {
+    "7ffc802b": FINDINGS,
+    "85151deb": {
+        "left-blocked": Job(f"{MIGRATION} --leave-blocked", BATCH, 2),
+        "late-writes": Job(
+            f"{MIGRATION} --leave-blocked --switch-alias Next", "", 1, spoil=write_after_switch, once="NotCopied", code=3
+        ),
+        "drained": Job(f"{MIGRATION} --switch-alias Next", "", 1, spoil=write_after_switch, once="damage by block", code=3),
+        "unblocked": Job(BLOCKED_BACKUP, "", 1, spoil=unblock_during_read, once="read while blocked", code=3),
+        "filling": Job(f"col backup Article -o out {SMALL}", PAGE, 2, (ARTICLES,), spoil=start_filling, code=3),
+        "selected": Job(f"col backup Note -o out --tenant a* {SMALL}", PAGE, 1),
+        "used": Job(f"col backup Note -o out --activate-tenants {SMALL}", "", 1, spoil=use_activated_tenant, once="used by others"),
+        "cut-short": Job(SKIPPING_BACKUP, "", 1, spoil=deactivate_during_read, once="tenant cut short"),
+        "repeating": Job(SKIPPING_BACKUP, "", 1, spoil=deactivate_during_read, once="repeat because"),
+        "repeated": Job(SKIPPING_BACKUP, "", 1, spoil=deactivate_during_read, once="read again"),
+        "degraded": Job(f"col backup Article -o out --allow-degraded {SMALL}", "", 1, spoil=lose_a_node, once="degraded", code=3),
+        "differential": Job(
+            f"col backup Article -o out --differential --encrypt-to {RECIPIENT} --verify {SMALL}",
+            "",
+            1,
+            spoil=save_base,
+            once="published",
+        ),
+        "unfindable": Job(
+            f"col restore in/Article.json.zst --verify {SMALL}",
+            "POST /v1/aliases",
+            1,
+            (ARTICLES,),
+            prepare=add_alias,
+            spoil=hide_for_good,
+            once='"searches"',
+            code=13,
+        ),
+        "islands": Job(RESTORE_ARTICLES, BATCH, 3, (ARTICLES,), spoil=hide_a_note, again=("",), once="damaged graphs"),
+        "unflushed": Job(
+            RESTORE_MEMOS, "", 1, (MEMOS,), prepare=create_unchecked_graph, spoil=refuse_flushes, once="without flush", code=3
+        ),
+        "found-active": Job(
+            f"{RESTORE} --name Note --merge --verify --force {SMALL}",
+            BATCH,
+            2,
+            (NOTES,),
+            spoil=import_notes,
+            again=("",),
+            once="found active",
+        ),
+        "rolled-back": Job(
+            f"col restore in/Article.json.zst --name Copy --merge --force-schema --force {SMALL}",
+            BATCH,
+            3,
+            (ARTICLES,),
+            spoil=copy_journal_at_first_batch,
+            meanwhile=roll_back_journal,
+            again=(BATCH,),
+        ),
+        "forced": Job(f"{FORCED_COPY} --revectorize", BATCH, 2, spoil=create_bare_copy),
+        "extra-vector": Job(FORCED_COPY, BATCH, 2, spoil=create_copy_with_extra_vector),
+        "drilled": Job(DRILL, "DELETE /v1/schema/", 1, spoil=back_up_to_vault, once="results recorded"),
+        "abandoned": Job(DRILL, "DELETE /v1/schema/", 1, spoil=refuse_drill, once="abandoned"),
+    },
+    "e12ee846": {
+        "restored": Job(
+            f"col restore in/Edited.json.zst --name Article --merge --on-conflict newer --force {SMALL}",
+            "",
+            1,
+            (ARTICLES,),
+            spoil=restore_older_archive,
+            once="kept restored objects",
+            code=3,
+        ),
     },
 }
 
@@ -699,11 +932,12 @@ ARCHIVES = {
     "folder-parquet": "--format parquet",
 }
 
-# What the tests replace with their own time, so that a job is not too old to be continued. Three notes stay, because they are
+# What the tests replace with their own time, so that a job is not too old to be continued. Some notes stay, because they are
 # compared with the recorded times of objects.
+KEPT_TIMES = ("running at", "undoing at", "references began", "references began 1", "archive time", "writes began", "writes ended")
 MOMENTS = {
     r'"\d{4}-\d\d-\d\dT[\d:.]+Z"': '"{now}"',
-    r'(?<!running at": )(?<!undoing at": )(?<!ences began": )(?<!ences began 1": )"\d{10}(000|999)"': r'"{seconds}\1"',
+    "".join(f'(?<!{it}": )' for it in KEPT_TIMES) + r'"\d{10}(000|999)"': r'"{seconds}\1"',
     r'"among":"[^"]*"': '"among":"another boot"',
 }
 
@@ -941,7 +1175,8 @@ class World:
                 content = self.without_machine(content)
             is_of_a_job = "state" in path.parts or path.name.endswith((".lease", ".report.json"))
             is_text = is_of_a_job and "journal" not in path.parts and path.name.endswith((".json", ".lease", "lock"))
-            if is_text or path.name == "config.toml" or path.suffix in (".awaited", ".restored") or "unlinked" in path.parts:
+            is_mark = path.suffix in (".awaited", ".restored") and not is_of_a_job
+            if is_text or path.name == "config.toml" or is_mark or "unlinked" in path.parts:
                 text = content.decode()
                 for value, placeholder in own.items():
                     text = text.replace(value, placeholder)
@@ -952,7 +1187,7 @@ class World:
             # An archive keeps every byte, and so the address of the sandbox if it records one.
             is_archived = path.relative_to(source).parts[0] in ("vault", "saved", "out", "in")
             assert not any(value.encode() in content for value in own if not (is_archived and value == self.url)), path
-            if "journal" in path.parts:
+            if "journal" in path.parts or is_of_a_job and path.suffix == ".restored":  # The tests take marks for texts.
                 content, to = gzip.compress(content, mtime=0), to.with_name(to.name + ".packed")
             to.parent.mkdir(parents=True, exist_ok=True)
             to.write_bytes(content)
@@ -977,14 +1212,17 @@ def record_job(options, job, target):
     with World(options) as world:
         set_up(world, job)
         words = f"{job.words} {world.label()}".strip() if job.words.startswith("col backup") else job.words
-        world.job = job
+        world.job = replace(job, once="") if job.again else job
         ended, code = world.run(words, ELYSIACTL_JOURNAL_STORE=job.store)
         if code == 2:
             print(f"left out: {words}: {ended.stderr.decode().splitlines()[0]}")
             return
         for number, request in enumerate(job.again, 1):
+            assert code == -9, (code, ended)
             time.sleep(job.pause if number == len(job.again) else 0)
-            world.job, world.seen = Job(words, request, 1), 0
+            if job.meanwhile:
+                job.meanwhile(world)
+            world.job, world.seen = Job(words, request, 1, once=job.once), 0
             ended, code = world.run(words + " --resume")
         assert code == -9 and world.stage() == job.stage, (code, ended)
         world.job = None
@@ -1036,7 +1274,7 @@ def record_states(options, target):
 
 
 def record_findings(options, target):
-    for name, job in FINDINGS.items():
+    for name, job in FINDINGS_BY_COMMIT[options.commit].items():
         if not (target / "findings" / name).exists():
             record_job(options, job, target / "findings" / name)
 

@@ -5,6 +5,7 @@ mod findings;
 mod jobs;
 mod lists;
 mod nights;
+mod noted;
 mod notes;
 mod points;
 mod recovery;
@@ -170,6 +171,11 @@ impl Collection {
             // The server returns this setting, but refuses it beside tenants.
             definition.as_object_mut().unwrap().remove("shardingConfig");
         }
+        // The server accepts named vectors beside an unnamed one only in an update.
+        let mut added_vectors = None;
+        if definition["vectorIndexType"].is_string() {
+            added_vectors = definition.as_object_mut().unwrap().remove("vectorConfig");
+        }
         let index = definition["vectorIndexType"].as_str().unwrap_or("hnsw");
         if index == "hnsw" && definition["vectorConfig"].is_null() {
             // The server has been upgraded since the recording, and its collections keep their earlier defaults.
@@ -184,6 +190,13 @@ impl Collection {
             assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
         } else {
             store.create(&definition).unwrap();
+        }
+        if let Some(vectors) = added_vectors {
+            let mut updated = store.definition(name).unwrap();
+            updated["vectorConfig"] = vectors;
+            let path = format!("/v1/schema/{name}");
+            let reply = support::send(world.sandbox.addr(), "PUT", &path, &updated.to_string());
+            assert!(reply.starts_with("HTTP/1.1 200"), "{reply}");
         }
         for tenant in &self.tenants {
             store.add_tenant(name, tenant, Activity::Hot);

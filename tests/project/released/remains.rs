@@ -15,7 +15,7 @@ fn recorded(name: &str) -> World {
     recorded_by("7ffc802b", name)
 }
 
-fn recorded_by(release: &str, name: &str) -> World {
+pub fn recorded_by(release: &str, name: &str) -> World {
     let folder = released(release).join("remains").join(name);
     let world = server(&folder.join("server.json"));
     let replacements = replacements(&world, &Collection::all_in(&folder.join("server.json")));
