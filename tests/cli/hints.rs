@@ -39,7 +39,7 @@ fn a_restore_outside_the_cloud_warns_of_a_vectorizer_that_works_only_there() {
         &said,
         &[
             "warning: the vectorizer `text2vec-weaviate`",
-            "help -k copy#change-the-embedding-model",
+            "help -k schema#change-the-embedding-model",
         ],
     );
 }

@@ -118,6 +118,6 @@ fn the_only_object_that_waits_for_its_vector_is_named() {
             .run(&words)
             .exits(Exit::Exhausted);
         ended.assert_says(&format!("cannot compute the vectors of {objects} now"));
-        ended.assert_says("help -k copy#if-the-model-refuses-a-text");
+        ended.assert_says("help -k schema#if-the-model-refuses-a-text");
     }
 }

@@ -191,7 +191,7 @@ def emptied(site):
 def gone(site):
     site.night()
     site.replace_everything()
-    restore = commands("are gone")[0] + WITH_ROLES
+    restore = commands("are gone")[-1] + WITH_ROLES
     site.run(restore)
 
 

@@ -80,7 +80,7 @@ fn cloud_vectorizer_warning(definition: &Definition, address: &str) -> Result<Op
     Ok(modules.find(|it| it.ends_with("2vec-weaviate") || it.ends_with("2multivec-weaviate")).map(|module| {
         format!(
             "the vectorizer `{module}` of `{name}` needs the credentials of Weaviate Cloud, so {address} may refuse \
-             text searches and new objects without a vector; to change it, see `elysiactl help -k copy#change-the-embedding-model`"
+             text searches and new objects without a vector; to change it, see `elysiactl help -k schema#change-the-embedding-model`"
         )
     }))
 }

@@ -106,7 +106,7 @@ pub(in crate::weaviate) fn error_if_postponed<'a>(
     ));
     Some(error.with_hint(
         "check the service behind the vectorizer module, then resume; if it works for other texts, \
-         see `elysiactl help -k copy#if-the-model-refuses-a-text`",
+         see `elysiactl help -k schema#if-the-model-refuses-a-text`",
     ))
 }
 

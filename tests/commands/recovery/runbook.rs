@@ -82,10 +82,11 @@ impl Site {
         start(command).wait()
     }
 
-    /// Runs the first command of a section on a new machine with an empty server.
+    /// Runs the last command of a section on a new machine with an empty server.
     fn restore(&self, heading: &str) -> (World, Ended) {
         let new = empty_server();
-        let ended = self.run(&new, &format!("{} {WITH_ROLES}", commands(heading)[0]));
+        let restore = commands(heading).pop().unwrap();
+        let ended = self.run(&new, &format!("{restore} {WITH_ROLES}"));
         (new, ended)
     }
 
@@ -165,8 +166,8 @@ fn one_collection_was_deleted_and_is_gone() {
 #[ignore = "thorough"]
 fn one_collection_was_deleted_and_created_again() {
     let page = include_str!("../../../docs/recover.md");
-    let (_, echo) = page.split_once("echo '").unwrap();
-    let (patch, _) = echo.split_once("' > default-vector.json").unwrap();
+    let (before, _) = page.split_once("' > default-vector.json").unwrap();
+    let (_, patch) = before.rsplit_once("echo '").unwrap();
     let (_, other) = page.split_once("`unnamed`, write `").unwrap();
     let (other_patch, _) = other.split_once('`').unwrap();
     let [_, clear, restore, merge] = commands_for_product();

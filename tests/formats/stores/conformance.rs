@@ -186,9 +186,10 @@ fn another_object_store_conforms() {
 fn the_recipes_of_the_manual_work() {
     let desk = Desk::with(30);
     let lines = include_str!("../../../docs/storage.md").lines();
-    let commands = lines.filter_map(|line| line.strip_prefix("elysiactl "));
+    let commands =
+        lines.filter_map(|line| line.trim_start_matches("$ ").strip_prefix("elysiactl "));
     for words in commands.filter(|words| words.contains("s3://")) {
-        desk.run(words).succeeds();
+        desk.run(&words.replace("my-bucket", "backups")).succeeds();
     }
     desk.world.assert_equal("Article", "Restored");
 }

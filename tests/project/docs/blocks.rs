@@ -5,6 +5,7 @@
 //!
 //! A block marked `sh` must succeed. A block marked `console` shows commands after `$ ` with their real output, which
 //! is compared without numbers, ids and times. Such a command must succeed unless it ends in `# exits with N`.
+//! After a backslash, it continues in the next line.
 //! No command may print a warning that `warnings.rs` does not expect on its page.
 //! A block that cannot run here is marked `sh,ignore`, with the reason above it.
 
@@ -72,8 +73,13 @@ fn steps(text: &str) -> Vec<Step> {
                 shown: Some(Vec::new()),
             }),
             ("console", None) => {
-                let shown = &mut steps.last_mut().expect("a command first").shown;
-                shown.as_mut().unwrap().push(line.to_owned());
+                let step = steps.last_mut().expect("a command first");
+                if step.command.ends_with('\\') {
+                    step.command.push('\n');
+                    step.command.push_str(line);
+                } else {
+                    step.shown.as_mut().unwrap().push(line.to_owned());
+                }
             }
             _ => {}
         }
@@ -230,7 +236,8 @@ fn check(page: &Path) {
         if std::env::var_os("UPDATE_DOCS").is_some() {
             let indent = indent_of(&written[step.line - 1]).to_owned();
             let indented = output.iter().map(|line| format!("{indent}{line}"));
-            written.splice(step.line..step.line + shown.len(), indented);
+            let first = step.line - 1 + step.command.lines().count();
+            written.splice(first..first + shown.len(), indented);
             // A command names the archive that was printed last.
             let printed = outputs[..at]
                 .iter()
@@ -285,7 +292,7 @@ fn a_block_that_is_not_run_has_its_reason() {
     let mut ignored = 0;
     for page in pages::all() {
         let text = std::fs::read_to_string(&page).unwrap();
-        let lines: Vec<&str> = text.lines().collect();
+        let lines: Vec<&str> = text.lines().map(str::trim_start).collect();
         for (at, line) in lines.iter().enumerate() {
             let is_shell = ["```sh", "```bash", "```shell", "```console"]
                 .iter()
@@ -313,6 +320,13 @@ fn a_block_in_a_numbered_step_is_read_without_its_indent() {
     let found = steps("1. Run:\n\n   ```console\n   $ run\n   error\n     hint\n   ```\n");
     assert_eq!(found[0].command, "run");
     assert_eq!(found[0].shown.as_deref().unwrap(), ["error", "  hint"]);
+}
+
+#[test]
+fn a_command_continues_after_a_backslash() {
+    let found = steps("```console\n$ run \\\n    --fast\ndone\n```\n");
+    assert_eq!(found[0].command, "run \\\n    --fast");
+    assert_eq!(found[0].shown.as_deref().unwrap(), ["done"]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod figures;
 mod image;
 mod link;
 pub mod pages;
+mod production;
 mod recipes;
 mod scene;
 mod warnings;

@@ -203,10 +203,11 @@ fn the_line_without_a_profile() {
 /// The line and the backups that `config init` gives in the manual.
 fn crontab() -> Recipe {
     let page = read("docs/backup.md");
+    let (_, page) = page.split_once("## Backups into a folder").unwrap();
     let table = &page[page.find("[profile.default.backup]").unwrap()..];
     Recipe {
         profile: table.split("```").next().unwrap().replace("/home/me", "~"),
-        ..once(after(&page, "30 2 * * * /home/me/bin/"))
+        ..once(after(page, "30 2 * * * /home/me/bin/"))
     }
 }
 

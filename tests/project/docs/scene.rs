@@ -1,4 +1,6 @@
 //! What the commands of a page find: two servers, a bucket, an empty home, and the functions of `scene.sh`.
+//!
+//! The scene `production` is that of the stories. Its servers have an API key and roles.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,6 +11,7 @@ use support::program::World;
 
 use crate::docs::link::Link;
 use crate::docs::pages;
+use crate::docs::production::{self, Production};
 
 pub struct Scene {
     main: World,
@@ -18,13 +21,16 @@ pub struct Scene {
     /// The addresses of `main`, or of a link to it.
     url: String,
     grpc_url: String,
+    production: Option<Production>,
 }
 
 impl Scene {
     /// The scene with this `name`, which the line `<!--new-scene:NAME-->` of the `page` has chosen.
     pub fn of(page: &Path, name: &str) -> Scene {
+        let production = (name == "production").then(Production::start);
+        let has_key = name == "key" || production.is_some();
         let main = World::new(Settings {
-            api_key: (name == "key").then(|| "token".to_owned()),
+            api_key: has_key.then(|| production::API_KEY.to_owned()),
             modules: vec!["text2vec-ollama".to_owned()],
             ..Settings::default()
         });
@@ -42,6 +48,7 @@ impl Scene {
                 url = link.url_of(main.sandbox.addr());
                 grpc_url = link.url_of(main.sandbox.grpc_addr());
             }
+            "production" => store.enable_roles(),
             "plain" | "large" | "key" => {}
             _ => panic!("{}: there is no scene `{name}`", page.display()),
         }
@@ -56,6 +63,7 @@ impl Scene {
             bucket: ObjectStore::start(),
             url,
             grpc_url,
+            production,
         }
     }
 
@@ -69,6 +77,10 @@ impl Scene {
             ("s3://my-bucket", format!("s3://{BUCKET}")),
             ("/home/me", self.main.path().display().to_string()),
         ];
+        if let Some(production) = &self.production {
+            // The sort keeps these in front, so the output calls the main server `prod`.
+            all.splice(..0, production.addresses(&self.main, &self.bucket));
+        }
         // One port may be the start of another.
         all.sort_by_key(|(_, here)| std::cmp::Reverse(here.len()));
         all

@@ -211,8 +211,6 @@ lost_server() {
 }
 
 damaged_archive() {
-  elysiactl col rm Article --force
-  rm -rf ~/.local/state
   local archives=("$BUCKET_FOLDER"/weaviate/Article_*)
   local parts=("${archives[${#archives[@]} - 1]}"/objects/*)
   printf damage | dd of="${parts[0]}" bs=1 seek=100 conv=notrunc
@@ -236,7 +234,8 @@ a_loss_of_all_objects() {
   one_backup
   use_after --accept-loss "$(basename backups/Article_*.json)"
   elysiactl col clear Article --method by-id --force
-  one_backup
+  one_backup 2> shrunk.log
+  grep -q 'has shrunk' shrunk.log
 }
 
 interrupted_restore() {
@@ -337,11 +336,6 @@ only_key_of_the_sandbox() {
   echo token > nightly.key
 }
 
-printed_backup_role() {
-  production
-  awk '/^\{"name": "elysiactl-backup"/, /^\]\}/' "$TEST_DATA/../../docs/permissions.md" > role.json
-}
-
 # Sends a request to `prod`, as its administrator.
 post_to_prod() {
   curl -fsS -H 'Authorization: Bearer token' -H 'Content-Type: application/json' "http://prod:8080/v1/$1" -d "$2"
@@ -353,7 +347,8 @@ new_collection() {
 
 # The state in which the story of the setup ends.
 nightly_backups() {
-  printed_backup_role
+  production
+  awk '/^\{"name": "elysiactl-backup"/, /^\]\}/' "$TEST_DATA/../../docs/permissions.md" > role.json
   post_to_prod authz/roles @role.json
   post_to_prod users/db/nightly '{}'
   post_to_prod users/db/shop '{}'
@@ -375,5 +370,5 @@ broken_night_and_lost_machines() {
 }
 
 applications_switch() {
-  use_after cancel "$(elysiactl jobs ls --json | jq -rs 'map(select(.kind == "copy"))[0].id')"
+  use_after cancel "$(elysiactl jobs ls | awk '$2 == "copy" {print $1}')"
 }

@@ -11,6 +11,8 @@ use crate::docs::recipes::{after, read};
 
 /// Each true warning of the manual's commands: the page, and a part of the text.
 const EXPECTED: &[(&str, &str)] = &[
+    ("copy.md", "certificates of the profile are not used"),
+    ("recover.md", "the retention of the profile also applies"),
     ("import.md", "has no checksums"),
     ("import.md", "`id` is stored nowhere"),
     ("import.md", "are restored as properties"),
@@ -96,7 +98,8 @@ fn assert_routine_warns_only(expected: &[&str], destination: &str, version: &str
             .map(|it| format!(" --node-url {}", it.sandbox.url())),
     );
     let runbook = read("docs/recover.md");
-    let restore = after(&runbook, "$ elysiactl ");
+    let (_, simplest) = runbook.split_once("### The simplest case").unwrap();
+    let restore = after(simplest, "$ elysiactl ");
 
     run(&main, "config init --output s3://my-bucket/weaviate");
     run(
