@@ -51,6 +51,7 @@ CHECKS = [
     Check("deletions.py"),
     Check("indexes.py", "python:numpy", "untrained-sq trained-sq tenants-killed standby near-duplicates equal-vectors"),
     Check("permissions.py"),
+    Check("stories.py", "minio mc curl jq"),
     Check("disasters.py", "minio mc"),
     Check(
         "replicas.py",
