@@ -10,6 +10,7 @@ pub mod confirm;
 pub mod exit;
 pub(crate) mod flags;
 pub mod listeners;
+mod markdown;
 pub mod numbers;
 pub mod output;
 pub mod protect;

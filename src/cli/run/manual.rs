@@ -1,14 +1,22 @@
 //! `elysiactl help -k PAGE`: the pages of the manual, which the program carries.
 //!
 //! clap's own `help` takes only the names of commands, so this form is recognised before a command line is parsed. It
-//! reads no profile and no variable, and therefore works while they are wrong.
+//! reads no profile and no variable, and therefore works while they are wrong. A terminal gets a page laid out for its
+//! width, and a pipe gets its Markdown.
 
 use std::ffi::OsString;
+use std::io::IsTerminal;
 
 use crate::cli::exit::ExitCode;
+use crate::cli::markdown;
+use crate::cli::output::ColorChoice;
+use crate::cli::screen::Streams;
+
+/// The width of a terminal that does not report one.
+const ASSUMED_TERMINAL_COLUMNS: usize = 80;
 
 /// The name and the Markdown text of each page, in the order of `docs/SUMMARY.md`.
-const PAGES: [(&str, &str); 21] = [
+const PAGES: [(&str, &str); 23] = [
     ("readme", include_str!("../../../README.md")),
     ("start", include_str!("../../../docs/start.md")),
     ("resuming", include_str!("../../../docs/resuming.md")),
@@ -20,6 +28,8 @@ const PAGES: [(&str, &str); 21] = [
     ("monitor", include_str!("../../../docs/monitor.md")),
     ("recover", include_str!("../../../docs/recover.md")),
     ("copy", include_str!("../../../docs/copy.md")),
+    ("schema", include_str!("../../../docs/schema.md")),
+    ("standbys", include_str!("../../../docs/standbys.md")),
     ("import", include_str!("../../../docs/import.md")),
     ("schedulers", include_str!("../../../docs/schedulers.md")),
     ("guarantees", include_str!("../../../docs/guarantees.md")),
@@ -44,12 +54,23 @@ pub(super) fn answer(words: &[OsString]) -> Option<(String, ExitCode)> {
     if command != "help" || flag != "-k" {
         return None;
     }
+
+    let Streams { stdout, stderr, .. } = Streams::of_process(ColorChoice::Auto);
     if names.is_empty() {
-        return Some((list_of_pages(), ExitCode::DONE));
+        let list = stdout.wrap_to_terminal_width(&list_of_pages());
+        return Some((list, ExitCode::DONE));
     }
     Some(match linked_text(&names.join(" ")) {
+        Ok(text) if std::io::stdout().is_terminal() => {
+            let width = stdout.width().unwrap_or(ASSUMED_TERMINAL_COLUMNS);
+            let page = markdown::render(&text, width, stdout.paint());
+            (page, ExitCode::DONE)
+        }
         Ok(text) => (text, ExitCode::DONE),
-        Err(choices) => (format!("error: {choices}"), ExitCode::USAGE),
+        Err(choices) => {
+            let error = stderr.wrap_to_terminal_width(&format!("error: {choices}"));
+            (error, ExitCode::USAGE)
+        }
     })
 }
 
@@ -68,7 +89,10 @@ fn linked_text(link: &str) -> Result<String, String> {
     };
 
     // Comments are for the tests, and a terminal shows no picture.
-    let is_shown = |line: &&str| !line.trim_start().starts_with("<!--") && !line.starts_with("![");
+    let is_shown = |line: &&str| {
+        let line = line.trim_start();
+        !line.starts_with("<!--") && !line.starts_with("![")
+    };
     let mut lines = Vec::from_iter(page.lines().filter(is_shown));
     lines.dedup_by(|next, last| next.is_empty() && last.is_empty());
     if anchor.is_empty() {
@@ -129,5 +153,5 @@ fn list_of_pages() -> String {
         let title = page.lines().next().unwrap_or_default();
         list += &format!("\n  {name:16}{}", title.trim_start_matches("# "));
     }
-    list + "\n\nTo read a page or one of its sections, run `elysiactl help -k PAGE` or `elysiactl help -k PAGE#SECTION`."
+    list + "\n\nTo read a page, run `elysiactl help -k PAGE`.\nTo read one of its sections, run `elysiactl help -k PAGE#SECTION`."
 }

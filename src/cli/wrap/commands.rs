@@ -59,7 +59,7 @@ pub(super) fn find_pasteable_command(line: &str) -> Option<CommandInText<'_>> {
 
 /// The lines of a command, continued as in a shell if one line of `width` columns is too short. A longer word stays
 /// whole.
-pub(super) fn wrap_shell_command(command: &str, indent: usize, width: usize) -> String {
+pub(in crate::cli) fn wrap_shell_command(command: &str, indent: usize, width: usize) -> String {
     for indent in [indent, NARROW_INDENT] {
         if indent + measure_text_width(command) <= width {
             return format!("{:indent$}{command}", "");

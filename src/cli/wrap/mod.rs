@@ -4,6 +4,8 @@ mod commands;
 
 use console::measure_text_width;
 
+pub(super) use commands::wrap_shell_command;
+
 /// The minimum terminal width at which lines are wrapped. A narrower terminal is left to break lines by itself.
 pub(super) const MIN_WRAP_COLUMNS: usize = 40;
 
@@ -81,11 +83,7 @@ fn wrap_line(line: &str, width: usize) -> String {
     let mut rest = line.to_owned();
     while let Some(found) = commands::find_pasteable_command(&rest) {
         lines.push(wrap_words(found.before.trim_end(), indent, width));
-        lines.push(commands::wrap_shell_command(
-            found.command,
-            indent + 2,
-            width,
-        ));
+        lines.push(wrap_shell_command(found.command, indent + 2, width));
         // The end of the line takes the place of the punctuation.
         let after = found.after.trim_start_matches([',', ';', ':', '.', '?']);
         rest = format!("{:indent$}{}", "", after.trim_start());

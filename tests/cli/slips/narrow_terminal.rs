@@ -134,3 +134,16 @@ fn init_wraps_its_sentences_and_keeps_the_lines_for_cron_whole() {
     assert!(sentences.iter().all(fits), "{screen}");
     assert!(cron.iter().all(|it| it.contains(" * * * ")), "{screen}");
 }
+
+#[test]
+fn a_page_of_the_manual_fits_and_has_no_markup() {
+    let world = World::with_objects(0);
+    let piped = world.run("help -k commands").succeeds().stdout;
+    let screen = shown(&world, "help -k commands");
+    for markup in ["## ", "|---", "](", "`"] {
+        assert!(piped.contains(markup), "{markup}");
+        assert!(!screen.contains(markup), "{markup}: {screen}");
+    }
+    let too_long = Vec::from_iter(screen.lines().filter(|it| it.chars().count() > 80));
+    assert_eq!(too_long, [""; 0]);
+}

@@ -30,6 +30,22 @@ fn every_page_is_listed_and_printed() {
 }
 
 #[test]
+fn no_sentence_leads_to_a_picture_that_the_program_leaves_out() {
+    let mut leading = Vec::new();
+    for page in pages::all() {
+        let text = std::fs::read_to_string(&page).unwrap();
+        let lines = text.lines().map(str::trim);
+        let lines = Vec::from_iter(lines.filter(|it| !it.is_empty() && !it.starts_with("<!--")));
+        for pair in lines.windows(2) {
+            if pair[1].starts_with("![") && pair[0].ends_with(':') {
+                leading.push(format!("{}: {}", page.display(), pair[0]));
+            }
+        }
+    }
+    assert!(leading.is_empty(), "{leading:#?}");
+}
+
+#[test]
 fn a_section_is_printed_with_its_subsections_and_without_the_next_one() {
     let world = World::with_objects(0);
     for page in ["recover", "recover.md"] {
