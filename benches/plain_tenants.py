@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import weaviate  # type: ignore[import-not-found, unused-ignore]
+from iterator import as_text
 from weaviate.classes.tenants import Tenant, TenantActivityStatus  # type: ignore[import-not-found, unused-ignore]
 
 HOST = "127.0.0.1"
@@ -39,7 +40,7 @@ def read(ports: Sequence[int], name: str, file: Path) -> str:
             for tenant in some:
                 found = collection.with_tenant(tenant).iterator(include_vector=True)
                 objects = [[str(it.uuid), it.properties, it.vector["default"]] for it in found]
-                line = json.dumps([tenant, tenant in inactive, objects], sort_keys=True) + "\n"
+                line = json.dumps([tenant, tenant in inactive, objects], sort_keys=True, default=as_text) + "\n"
                 lines.write(line)
                 digest.update(line.encode())
             set_states(collection, inactive, TenantActivityStatus.INACTIVE)

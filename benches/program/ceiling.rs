@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use elysiactl::error::Result;
 use elysiactl::testing::weaviate::{Client, GrpcMethod};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use uuid::Uuid;
 
 use crate::wire;
@@ -68,6 +68,31 @@ async fn drain(
         objects += count as u64;
         after = Some(last);
     }
+}
+
+/// Reads each tenant with one request, `in_flight` at a time, and drops what it gets.
+pub async fn discard_tenants(
+    client: Arc<Client>,
+    collection: &str,
+    tenants: impl Iterator<Item = String>,
+    in_flight: usize,
+) -> Result<u64> {
+    const MOST_RESULTS: u32 = 10_000;
+    let search = wire::search(collection, None, MOST_RESULTS, false);
+    let turns = Arc::new(Semaphore::new(in_flight));
+    let mut tasks = tokio::task::JoinSet::<Result<u64>>::new();
+    for tenant in tenants {
+        let client = client.clone();
+        let turns = turns.clone();
+        let request = wire::search_in_tenant(&search, &tenant);
+        tasks.spawn(async move {
+            let _turn = turns.acquire().await;
+            let reply = client.call_raw(GrpcMethod::Search, request).await?;
+            let (count, _) = wire::count_and_last(&reply);
+            Ok(count as u64)
+        });
+    }
+    tasks.join_all().await.into_iter().sum()
 }
 
 /// The ids of a collection, in order.

@@ -7,7 +7,7 @@ use elysiactl::api::{ClearMethod, Codec, Format};
 use elysiactl::testing::weaviate::GrpcMethod;
 
 use crate::measure::{report, report_with};
-use crate::{Failure, JSON_LINES, Server, ceiling, ours, references, set, wire};
+use crate::{Failure, JSON_LINES, Server, ceiling, minimal, ours, references, set, wire};
 
 /// One measurement, in a process of its own.
 pub async fn one(words: &[String]) -> Result<(), Failure> {
@@ -27,6 +27,10 @@ pub async fn one(words: &[String]) -> Result<(), Failure> {
             let lanes = lanes.parse()?;
             let limit = limit.parse()?;
             report(ceiling::discard(client, collection, lanes, limit, false)).await;
+        }
+        ("minimal", [job, objects, tenants, index]) => {
+            let shape = minimal::Shape::new(collection, objects.parse()?, tenants.parse()?, index)?;
+            shape.measure(&server, job).await?;
         }
         ("list", []) => {
             let client = server.client().await?;

@@ -17,6 +17,7 @@ mod child;
 mod data;
 mod formats;
 mod measure;
+mod minimal;
 mod nights;
 mod ours;
 mod own_backup;

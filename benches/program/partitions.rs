@@ -6,7 +6,6 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use bytes::Bytes;
 use elysiactl::model::CollectionName;
 use elysiactl::testing::weaviate::GrpcMethod;
 use serde_json::json;
@@ -144,7 +143,7 @@ impl Run {
         }
         let mut tenants = Vec::from(tenants).into_iter().cycle();
         let batches = set.batches(1_000);
-        let batches = batches.map(move |batch| in_tenants(&batch, &mut tenants));
+        let batches = batches.map(move |batch| wire::in_tenants(&batch, &mut tenants));
         Ok(ceiling::send(client, GrpcMethod::BatchObjects, batches, 4).await?)
     }
 
@@ -245,17 +244,4 @@ impl Run {
             + sum("weaviate_grpc_server_request_duration_seconds_count");
         Ok([sum("process_cpu_seconds_total"), requests])
     }
-}
-
-/// A BatchObjects request in which each object has the next tenant, if there is one.
-fn in_tenants(batch: &[u8], tenants: &mut impl Iterator<Item = String>) -> Bytes {
-    let mut message = Vec::new();
-    for (field, object) in wire::fields(batch) {
-        let mut object = object.to_vec();
-        if let Some(tenant) = tenants.next() {
-            wire::bytes(&mut object, 5, tenant.as_bytes());
-        }
-        wire::bytes(&mut message, field, &object);
-    }
-    message.into()
 }

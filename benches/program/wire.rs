@@ -50,6 +50,13 @@ pub fn search(collection: &str, after: Option<&str>, limit: u32, keys_only: bool
     message.into()
 }
 
+/// The SearchRequest `search` for one tenant.
+pub fn search_in_tenant(search: &[u8], tenant: &str) -> Bytes {
+    let mut message = search.to_vec();
+    bytes(&mut message, 10, tenant.as_bytes());
+    message.into()
+}
+
 /// BatchDeleteRequest for these ids.
 pub fn delete(collection: &str, ids: &[String]) -> Bytes {
     let mut list = Vec::new();
@@ -125,4 +132,17 @@ fn id_of(result: &[u8]) -> Option<String> {
 pub fn ids(reply: &[u8]) -> Vec<String> {
     let results = fields(reply).filter(|(field, _)| *field == 2);
     results.filter_map(|(_, result)| id_of(result)).collect()
+}
+
+/// A BatchObjects request in which each object has the next tenant, if there is one.
+pub fn in_tenants(batch: &[u8], tenants: &mut impl Iterator<Item = String>) -> Bytes {
+    let mut message = Vec::new();
+    for (field, object) in fields(batch) {
+        let mut object = object.to_vec();
+        if let Some(tenant) = tenants.next() {
+            bytes(&mut object, 5, tenant.as_bytes());
+        }
+        bytes(&mut message, field, &object);
+    }
+    message.into()
 }
