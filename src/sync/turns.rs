@@ -103,8 +103,8 @@ impl Turns {
     }
 }
 
-/// Makes the current collection run alone, because it is about to write. Never returns unless that is the first: its
-/// step is dropped instead.
+/// Makes the current collection run alone, because it is about to write. Returns only if that is the first: the step of
+/// any other is dropped instead.
 pub(crate) async fn run_alone_to_write() {
     let Ok(Turn { turns, number }) = CURRENT.try_with(Turn::clone) else {
         return;
@@ -116,9 +116,8 @@ pub(crate) async fn run_alone_to_write() {
     turns
         .0
         .send_modify(|state| state.alone_until = state.alone_until.max(end));
-    if !turns.is_first(number) {
-        std::future::pending::<()>().await;
-    }
+    // If all earlier collections end before this step is polled again, nothing drops it.
+    turns.until(|state| state.first == number).await;
 }
 
 /// Waits until all earlier collections have flushed. A step gets one such turn, and any later flush counts as a write.

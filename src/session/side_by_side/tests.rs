@@ -1,6 +1,9 @@
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use tokio::sync::Notify;
 use tokio::task::yield_now;
 
 use super::*;
@@ -179,6 +182,26 @@ async fn a_collection_that_must_write_starts_again_alone_and_repeats_no_message(
     let is_late_group = |running: &Vec<usize>| running.len() > 1 && running[0] > 7;
     assert!(scene.beginnings.lock().iter().any(is_late_group));
     assert_eq!(scene.session.policy.progress.retries(), 0);
+}
+
+#[tokio::test]
+async fn a_collection_that_must_write_just_as_the_first_one_ends_does_not_hang() {
+    let scene = &Scene::new();
+    let has_read = &Notify::new();
+    let results = scene.run(&[true; 2], |number| async move {
+        if number == 0 {
+            has_read.notified().await;
+        } else {
+            has_read.notify_one();
+            run_alone_to_write().await;
+            assert_eq!(*scene.running.lock(), [1]);
+        }
+        Ok(())
+    });
+    let mut results = pin!(results);
+    // No step waits for anything outside the group, so a few polls are enough.
+    let ended = (0..10).find_map(|_| results.as_mut().now_or_never());
+    assert_eq!(ended.expect("the steps hang").unwrap(), [0, 1]);
 }
 
 #[tokio::test]
