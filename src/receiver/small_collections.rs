@@ -117,10 +117,8 @@ fn may_run_side_by_side(stage: Stage, target: &Target<'_>) -> bool {
         // Without searches there is little to gain, and one refused connection would make them necessary.
         return target.needs_search_check().unwrap_or(false);
     }
-    matches!(
-        stage,
-        Stage::CheckConflicts | Stage::Count | Stage::Compare | Stage::Verify
-    )
+    // `CheckConflicts` reads whole objects too, but before the first pass has shown their size.
+    matches!(stage, Stage::Count | Stage::Compare | Stage::Verify)
 }
 
 fn is_small<M: Supplier>(job: &Job, member: &M, facts: &M::Facts) -> bool {
@@ -132,5 +130,6 @@ fn is_small<M: Supplier>(job: &Job, member: &M, facts: &M::Facts) -> bool {
         && is_small_collection(made.before, made.active.len() + made.inactive.len())
         && made.definition.replicas().is_ok_and(|count| count <= 1)
         && target.inactive.manages_no_tenants()
+        && target.referred.iter().all(|it| it.manages_no_tenants())
         && job.tally_of(target.member).bytes <= SMALL_BYTES
 }
