@@ -61,11 +61,18 @@ where
 
     let pauses = clients.iter().map(|it| it.group_pause()).collect();
     let are_small = collections.iter().map(is_small).collect();
-    let contacts = Vec::from_iter(clients.into_iter().map(SharedContact::begin));
+    let contacts = Vec::from_iter(clients.iter().copied().map(SharedContact::begin));
     let steps = CollectionGroup::new(session, pauses, most, are_small).run(collections, step);
     erased(async move {
         let _contacts = contacts;
-        steps.await
+        let results = steps.await;
+        // Both clients of a copy may be behind one limit on connections, where the idle ones of each keep the other out.
+        if clients.iter().any(|it| it.group_pause().has_met_trouble()) {
+            for client in clients {
+                client.close_connections_of_groups();
+            }
+        }
+        results
     })
 }
 

@@ -77,6 +77,15 @@ impl Client {
         })
     }
 
+    /// Closes the connections for REST, and the spare ones for gRPC, each as soon as its requests have ended.
+    pub(crate) fn close_connections_of_groups(&self) {
+        // After an error the connections stay in use, and close when they have been idle for long enough.
+        let _ = self.http.reconnect();
+        if let Some(grpc) = self.grpc.get() {
+            grpc.close_spare_connections();
+        }
+    }
+
     /// Tells the pause of groups that a request has failed with a transient error.
     pub(in crate::weaviate) fn note_transient_failure(&self) {
         self.http.shared.group_pause.note_failure();

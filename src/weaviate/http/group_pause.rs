@@ -72,6 +72,11 @@ impl GroupPause {
         self.state.lock().has_opened_group
     }
 
+    /// True once a pause has begun, also after its end.
+    pub fn has_met_trouble(&self) -> bool {
+        self.state.lock().length > 0
+    }
+
     /// Begins a pause, because a reply of a group cannot be used.
     pub fn note_dropped_reply(&self) {
         self.state.lock().begin_unless_paused();
@@ -141,6 +146,7 @@ mod tests {
         drop(pause.open_group());
         pause.note_failure();
         assert_eq!(pause.group_size(1, 32), 32);
+        assert!(!pause.has_met_trouble());
     }
 
     #[test]
@@ -149,6 +155,7 @@ mod tests {
         pause.note_dropped_reply();
         assert_eq!(pause.group_size(8, 32), 8);
         answers_until_groups(&pause);
+        assert!(pause.has_met_trouble());
         for size in [2, 4, 8, 16, 32, 32] {
             assert_eq!(pause.group_size(1, 32), size);
             (0..size).for_each(|_| pause.note_answer());
