@@ -10,10 +10,12 @@ use crate::cli::wrap::{MIN_WRAP_COLUMNS, wrap_shell_command, wrapped};
 
 const INDENT: usize = 4;
 const PROMPT: &str = "$ ";
+/// The end of the schedule in a line for a crontab, which cannot be continued.
+const EVERY_DAY: &str = " * * * ";
 
 /// The `code` of a block for a terminal of `width` columns.
 pub(super) fn lay_out(code: &str, language: &str, width: usize) -> String {
-    let is_script = language == "sh";
+    let is_script = language == "sh" || code.starts_with("elysiactl ");
     if !is_script && !code.starts_with(PROMPT) {
         return indent(code, INDENT);
     }
@@ -28,6 +30,8 @@ pub(super) fn lay_out(code: &str, language: &str, width: usize) -> String {
     while let Some(line) = lines.next() {
         if is_script || line.starts_with(PROMPT) {
             parts.push(wrap_command(&whole_command(line, &mut lines), room));
+        } else if line.contains(EVERY_DAY) {
+            parts.push(line.to_owned());
         } else {
             parts.push(wrapped(line, room));
         }

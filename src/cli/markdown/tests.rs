@@ -110,3 +110,10 @@ fn the_output_of_a_command_is_wrapped_without_a_backslash() {
     ];
     assert_eq!(shown(page, 44), expected);
 }
+
+#[test]
+fn a_printed_line_for_a_crontab_stays_whole() {
+    let line = "30 2 * * * /home/me/bin/elysiactl col backup -q > /dev/null";
+    let page = format!("```console\n$ elysiactl config init\n{line}\n```");
+    assert_eq!(shown(&page, 44)[1].trim_start(), line);
+}
