@@ -6,7 +6,6 @@
 use std::sync::atomic::Ordering;
 
 use crate::job::Job;
-use crate::receiver::Target;
 use crate::receiver::group::{Receiver, Supplier};
 use crate::receiver::stage::{Stage, TargetFacts};
 use crate::session::OperationFuture;
@@ -62,9 +61,15 @@ impl<M: Supplier> Receiver<'_, M> {
         job: &'s Job,
         due: Vec<(&'s M, &'s mut M::Facts)>,
     ) -> OperationFuture<'s, ()> {
+        let clients = self.clients();
+        let has_met_trouble = clients.iter().any(|it| it.group_pause().has_met_trouble());
+        let may_join = |member: &M| {
+            let searches_anyway = member.target().needs_search_check().unwrap_or(false);
+            may_run_side_by_side(stage, searches_anyway, has_met_trouble)
+        };
         let due = Vec::from_iter(due.into_iter().map(|(member, facts)| DueCollection {
             member,
-            is_small: may_run_side_by_side(stage, member.target()) && is_small(job, member, facts),
+            is_small: may_join(member) && is_small(job, member, facts),
             facts: tokio::sync::Mutex::new(facts),
         }));
         erased(async move { self.run_stage_of_each(stage, job, &due).await.map(drop) })
@@ -111,14 +116,17 @@ struct DueCollection<'s, M: Supplier> {
     facts: tokio::sync::Mutex<&'s mut M::Facts>,
 }
 
-/// True if the stage is a check that this target may go through beside others.
-fn may_run_side_by_side(stage: Stage, target: &Target<'_>) -> bool {
+/// True if the stage is a check that a collection may go through beside others.
+///
+/// A failed request after the writes makes the job search for all its objects. Unless it `searches_anyway`, it therefore
+/// risks no group where there is little to gain, nor after its groups have met trouble, such as a limit on connections.
+fn may_run_side_by_side(stage: Stage, searches_anyway: bool, has_met_trouble: bool) -> bool {
     if stage == Stage::MakeSearchable {
-        // Without searches there is little to gain, and one refused connection would make them necessary.
-        return target.needs_search_check().unwrap_or(false);
+        return searches_anyway;
     }
     // `CheckConflicts` reads whole objects too, but before the first pass has shown their size.
     matches!(stage, Stage::Count | Stage::Compare | Stage::Verify)
+        && (searches_anyway || !has_met_trouble)
 }
 
 fn is_small<M: Supplier>(job: &Job, member: &M, facts: &M::Facts) -> bool {
@@ -132,4 +140,18 @@ fn is_small<M: Supplier>(job: &Job, member: &M, facts: &M::Facts) -> bool {
         && target.inactive.manages_no_tenants()
         && target.referred.iter().all(|it| it.manages_no_tenants())
         && job.tally_of(target.member).bytes <= SMALL_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_trouble_only_a_job_that_searches_anyway_compares_side_by_side() {
+        assert!(may_run_side_by_side(Stage::Compare, false, false));
+        assert!(!may_run_side_by_side(Stage::Compare, false, true));
+        assert!(may_run_side_by_side(Stage::Compare, true, true));
+        assert!(!may_run_side_by_side(Stage::MakeSearchable, false, false));
+        assert!(!may_run_side_by_side(Stage::CheckConflicts, true, false));
+    }
 }
