@@ -11,4 +11,4 @@ images:
   # The image that deploy/container builds, in your registry.
   - name: elysiactl
     newName: registry.example.com/elysiactl
-    newTag: 0.2.0
+    newTag: 0.3.0
