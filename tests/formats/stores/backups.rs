@@ -394,7 +394,7 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
         backup("Article");
         // Newer, but each holds only a part of the collection.
         let address = desk.world.sandbox.url();
-        place.add("Article", "2030-01-01T00:00:00Z", |header, ending| {
+        place.add("Article", "2999-01-01T00:00:00Z", |header, ending| {
             header.options.cluster = address;
             ending.lost = 1;
         });
@@ -403,7 +403,7 @@ fn the_last_complete_archive_of_each_collection_is_restored() {
 
         let restore = |words: &str| desk.run(&format!("col restore {words} --from {from}"));
         let both = restore("--latest --name-suffix Copy").succeeds();
-        let said = "`Article_full_20300101_000000` is incomplete";
+        let said = "`Article_full_29990101_000000` is incomplete";
         assert!(both.stderr.contains(said), "{both:#?}");
         assert!(both.stderr.contains("holds only a part"), "{both:#?}");
         for name in ["Article", "Other"] {
