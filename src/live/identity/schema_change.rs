@@ -59,6 +59,8 @@ pub(crate) struct SchemaChange {
     new_vectors: Vec<String>,
     /// The first new vector that a module would compute for the job's objects, which may cost money.
     computed_vector: Option<String>,
+    /// True if only the new schema has a time to live. A merge does not see that if its source lacks the setting.
+    has_new_time_to_live: bool,
     /// True if only one of the two schemas has tenants.
     has_other_tenancy: bool,
     /// A phrase for each difference.
@@ -94,6 +96,7 @@ impl SchemaChange {
         Ok(Some(SchemaChange {
             unmergeable: held.find(is_unmergeable),
             computed_vector: (new_vectors.iter().find(|it| computed.contains(*it))).cloned(),
+            has_new_time_to_live: found.has_ttl()? && !recorded.has_ttl()?,
             has_other_tenancy: recorded.has_tenants()? != found.has_tenants()?,
             new_properties,
             new_vectors,
@@ -125,6 +128,9 @@ impl SchemaChange {
         }
         if let Some(difference) = &self.unmergeable {
             return Some(difference.describe(abridged));
+        }
+        if self.has_new_time_to_live {
+            return Some("it has got a time to live, which deletes objects".to_owned());
         }
         if let Some(name) = &self.computed_vector {
             return Some(format!("{}, which a module computes", further_vector(name)));
@@ -318,7 +324,7 @@ mod tests {
     #[test]
     fn each_change_needs_its_tolerance_and_its_flags_in_a_merge() {
         type Edit = fn(&mut Value);
-        let cases: [(Edit, SchemaTolerance, Option<&str>); 9] = [
+        let cases: [(Edit, SchemaTolerance, Option<&str>); 11] = [
             (
                 |it| it["vectorIndexConfig"]["ef"] = 64.into(),
                 Settings,
@@ -327,6 +333,19 @@ mod tests {
             (
                 |it| it["vectorIndexConfig"]["rq"] = json!({"enabled": true}),
                 Settings,
+                Some(""),
+            ),
+            (
+                |it| {
+                    it["description"] = "ours".into();
+                    it["objectTtlConfig"] = json!({"enabled": false});
+                },
+                Settings,
+                Some(""),
+            ),
+            (
+                |it| it["objectTtlConfig"] = json!({"enabled": true, "deleteOn": "until"}),
+                Everything,
                 Some(""),
             ),
             (
