@@ -2,18 +2,18 @@
 //!
 //! No reply shows a spelling, but a filter finds an id only as it was written. So one filter asks for the ids of the first
 //! page that a job reads, while its tenant is active. Only if it misses some, further filters ask for the first 100 ids
-//! of that tenant in each spelling. A mixture and a refused filter count as the usual spelling, which is also the only
-//! one that replicas store.
+//! of that tenant in each spelling. The next tenants must share an unusual one, because each may have its own writer.
+//! A mixture and a refused filter count as the usual spelling, which is also the only one that replicas store.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
 use crate::error::{Error, Result};
 use crate::model::{CollectionName, IdSpelling, Key, ObjectId, Tenant};
+use crate::sync::Mutex;
 use crate::weaviate::api::calls::PageRequest;
 use crate::weaviate::client::Client;
 use crate::weaviate::client::id_spellings::{RecordIdSpelling, SharedIdSpelling, SpellingProbe};
@@ -22,6 +22,8 @@ use crate::weaviate::read::search_page::{GrpcSearchPage, RequestedParts, add_id_
 
 /// The number of ids that must share a spelling.
 const PROBED_IDS: u32 = 100;
+/// The number of tenants that must share an unusual spelling.
+const PROBED_TENANTS: usize = 16;
 /// The number of transient errors after which a probe counts as refused, because a gateway may never pass it on.
 const MAX_FAILURES: u32 = 3;
 
@@ -33,10 +35,13 @@ impl Client {
         known: Option<IdSpelling>,
         record: RecordIdSpelling,
     ) -> SharedIdSpelling {
-        let found = Arc::new(OnceCell::new_with(known));
+        let found = Arc::new(Mutex::new(known));
+        // Only further tenants can contradict an earlier attempt.
+        let asked = BTreeSet::from_iter(known.map(|_| Tenant::NONE));
         let probe = Arc::new(SpellingProbe {
             found: found.clone(),
             record,
+            asked: tokio::sync::Mutex::new(asked),
             failures: AtomicU32::new(0),
         });
         self.id_spellings.probes.lock().insert(name.clone(), probe);
@@ -56,7 +61,7 @@ impl Client {
             return IdSpelling::Usual;
         }
         let known = self.id_spellings.known.lock();
-        let spelling = known.get(name).and_then(|it| it.get().copied());
+        let spelling = known.get(name).and_then(|it| *it.lock());
         spelling.unwrap_or_default()
     }
 
@@ -82,12 +87,26 @@ impl Client {
         keys: &[Key],
     ) -> Result<()> {
         let probe = self.id_spellings.probes.lock().get(name).cloned();
-        let (Some(probe), Some(first), None) = (probe, keys.first(), self.replication(name)) else {
+        let (Some(probe), None) = (probe, self.replication(name)) else {
             return Ok(());
         };
-        let run = || async {
-            let spelling = loop {
-                match self.find_id_spelling(name, &first.tenant, keys).await {
+
+        let mut asked = probe.asked.lock().await;
+        for (at, Key { tenant, .. }) in keys.iter().enumerate() {
+            let known = *probe.found.lock();
+            if known == Some(IdSpelling::Usual) || asked.len() >= PROBED_TENANTS {
+                break;
+            }
+            if asked.contains(tenant) {
+                continue;
+            }
+
+            let expected = known.unwrap_or_default();
+            let answer = loop {
+                match self
+                    .find_id_spelling(name, tenant, &keys[at..], expected)
+                    .await
+                {
                     Err(error)
                         if error.is_transient()
                             && probe.failures.fetch_add(1, Ordering::Relaxed) < MAX_FAILURES =>
@@ -97,15 +116,21 @@ impl Client {
                             return Err(Error::transient(error.message().to_owned()));
                         }
                     }
-                    found => break found.unwrap_or_default(),
+                    found => break found.unwrap_or(expected),
                 }
             };
-            if spelling != IdSpelling::Usual {
+            let is_mixture = known.is_some() && answer != expected;
+            let spelling = if is_mixture {
+                IdSpelling::Usual
+            } else {
+                answer
+            };
+            if spelling != expected {
                 (probe.record)(spelling)?;
             }
-            Ok(spelling)
-        };
-        probe.found.get_or_try_init(run).await?;
+            *probe.found.lock() = Some(spelling);
+            asked.insert(tenant.clone());
+        }
         Ok(())
     }
 
@@ -130,17 +155,19 @@ impl Client {
         }
     }
 
-    /// The spelling that the first ids of `tenant` share. `page` begins with keys of that tenant.
+    /// The spelling that the first ids of `tenant` share. `page` begins with keys of that tenant. If those have the
+    /// `expected` spelling, one request is enough.
     async fn find_id_spelling(
         &self,
         name: &CollectionName,
         tenant: &Tenant,
         page: &[Key],
+        expected: IdSpelling,
     ) -> Result<IdSpelling> {
         let of_tenant = page.iter().take_while(|key| key.tenant == *tenant);
         let some = Vec::from_iter(of_tenant.take(PROBED_IDS as usize).cloned());
-        if self.finds_all(name, &some, IdSpelling::Usual).await? {
-            return Ok(IdSpelling::Usual);
+        if self.finds_all(name, &some, expected).await? {
+            return Ok(expected);
         }
 
         // The page may be short, or begin anywhere.

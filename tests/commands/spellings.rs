@@ -181,6 +181,27 @@ fn a_mixture_and_a_refused_probe_give_the_usual_spelling() {
 }
 
 #[test]
+fn one_tenant_does_not_give_its_spelling_to_another() {
+    for second in [0, 1] {
+        let world = empty_docs(true);
+        for (tenant, spelling) in [("a", 1), ("b", second)] {
+            world.store().add_tenant("Doc", tenant, Activity::Hot);
+            write_docs(&world, tenant, 0..OBJECTS, |_| spelling);
+        }
+        for words in [
+            "col copy Doc Copy --workers 1 --batch-size 8 --verify",
+            "col backup Doc --workers 1",
+            "col restore latest --name Restored",
+        ] {
+            world.run(words).succeeds();
+        }
+        for name in ["Copy", "Restored"] {
+            assert_eq!(found(&world, name, "b", second), OBJECTS, "{name}");
+        }
+    }
+}
+
+#[test]
 fn a_probe_that_fails_is_repeated_and_fails_no_backup() {
     for (when, spelling) in [(When::Nth(1..=1), 1), (When::Always, 0)] {
         let world = empty_docs(false);

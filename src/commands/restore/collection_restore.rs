@@ -31,7 +31,7 @@ use crate::receiver::{
 };
 use crate::recorded::notes::LAST_COVERED_UPDATE;
 use crate::session::Session;
-use crate::sync::erased;
+use crate::sync::{Mutex, erased};
 use crate::weaviate::{Requirements, with_names};
 
 /// The name under which the comparison of `--verify` records its progress.
@@ -172,7 +172,7 @@ impl CollectionRestore<'_> {
     ) -> Result<SinkFactory<'s>> {
         let target = &self.target;
         let spelling = self.archive.trailer().map(Trailer::id_spelling);
-        let spelling = Arc::new(OnceCell::new_with(spelling));
+        let spelling = Arc::new(Mutex::new(spelling));
         target.client.use_id_spelling(&target.name, spelling);
 
         let taken = facts.selected_archive_part()?;
