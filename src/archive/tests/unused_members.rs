@@ -144,6 +144,40 @@ fn the_hint_names_a_member_wherever_it_is() {
 }
 
 #[test]
+fn a_restore_without_vectors_needs_no_flag_for_a_member_that_has_little_else() {
+    let vector = vec![0.5; 70];
+    let large = "x".repeat(300);
+    for (member, has_only_vectors) in [
+        (json!([vector, vector]), true),
+        (json!({"a": vector, "b": vector}), true),
+        (json!({"a": null, "b": [vector, vector]}), true),
+        (json!({"model": "m", "rows": [vector, vector]}), true),
+        (
+            json!({"model": "m", "of": {"a": vector, "b": vector}}),
+            true,
+        ),
+        (
+            json!({"model": large, "of": {"a": [vector], "b": [vector]}}),
+            false,
+        ),
+        (json!({"a": vector, "b": large}), false),
+        (json!({"a": vector, "b": [large]}), false),
+        (json!({"x": vector, "y": vector, "z": vector}), false),
+        (json!(vector), false),
+    ] {
+        let found = plan(&json!({"objects": objects(), "more": member}), &[]).ambiguities;
+        assert_eq!(found[0].concerns_only_vectors, has_only_vectors, "{member}");
+    }
+
+    let ids = || (0..10_010).map(|it| format!("k{it}"));
+    let many = json!({
+        "objects": Value::from_iter(ids().map(|id| json!({"id": id}))),
+        "more": Value::from_iter(ids().map(|id| (id, json!([1, 2])))),
+    });
+    assert!(plan(&many, &[]).ambiguities[0].concerns_only_vectors);
+}
+
+#[test]
 fn base64_needs_its_type_unless_the_object_has_our_form() {
     let line = |members: Value| {
         let mut object = json!({"id": ID, "text": "AACAPw=="});

@@ -8,10 +8,10 @@ use super::choice::{ListOwner, has_generic_name, owner_of_list};
 use super::columns::{Ambiguity, ColumnPlan};
 use super::files::InputFile;
 use super::hinted_files::{ANY_FILE, JOINED_DOCUMENT, JOINED_LINES};
-use super::outline::{DocumentStructure, ObjectList};
+use super::outline::{DocumentStructure, NumberLists, ObjectList};
 use super::source::ForeignSource;
 use super::text::ListShape;
-use super::unused_members::Member;
+use super::unused_members::{MAX_SMALL_MEMBER_BYTES, Member};
 use crate::format::values::json::{list_first_names_for_message, quoted};
 use crate::model::CollectionName;
 use crate::printed;
@@ -118,10 +118,6 @@ impl Document<'_> {
             "to restore such data, put them into the objects, a vector as the member `vector`"
                 .to_owned()
         });
-        let has_only_numbers = |member: &&Member| {
-            let mut lists = self.outline.number_lists.iter();
-            !member.is_large() || lists.any(|it| it.path == member.path)
-        };
         Some(Ambiguity {
             message: format!(
                 "the file has data beside its objects, which would not be restored: {}",
@@ -131,14 +127,36 @@ impl Document<'_> {
                 "{join}; to leave the data out, pass {}",
                 flags_to_drop(members.iter().map(|it| it.name_in_flag()))
             ),
-            concerns_only_vectors: members.iter().all(has_only_numbers),
+            concerns_only_vectors: members.iter().all(|it| self.is_small_without_vectors(it)),
         })
+    }
+
+    /// True if `member` would need no flag without its lists of vectors, and its maps with a vector for each object. A map
+    /// of another length may hold columns.
+    fn is_small_without_vectors(&self, member: &Member) -> bool {
+        let size = |found: &NumberLists| {
+            if found.path.starts_with(&member.path) {
+                found.bytes
+            } else {
+                0
+            }
+        };
+        let in_lists: u64 = self.outline.number_lists.iter().map(size).sum();
+        let count = self.object_count();
+        let maps = self.outline.pure_number_maps.iter();
+        let in_maps: u64 = maps.filter(|it| it.count == count).map(size).sum();
+        // A map of multi-vectors is in both sums.
+        member.bytes.saturating_sub(in_lists.max(in_maps)) <= MAX_SMALL_MEMBER_BYTES
+    }
+
+    fn object_count(&self) -> u64 {
+        self.lists.iter().map(|it| it.place.count).sum()
     }
 
     /// The path of a list in `member` that has a list of numbers for each object. Vectors of a few objects can be as small
     /// as a header, so such a member needs a flag at any size.
     fn vectors_in(&self, member: &Member) -> Option<&[String]> {
-        let count: u64 = self.lists.iter().map(|it| it.place.count).sum();
+        let count = self.object_count();
         let mut lists = self.outline.number_lists.iter();
         let found = lists.find(|it| it.count == count && it.path.starts_with(&member.path))?;
         Some(&found.path)

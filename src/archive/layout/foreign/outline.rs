@@ -67,13 +67,15 @@ pub(super) struct ObjectList {
     pub findings: ObjectListStatistics,
 }
 
-/// A list whose elements are lists of numbers, as vectors are.
+/// A list or a map whose elements are lists of numbers, as vectors are.
 #[derive(Clone)]
 pub(super) struct NumberLists {
-    /// The member names that lead to the list.
+    /// The member names that lead to it.
     pub path: Vec<String>,
     /// The number of its elements.
     pub count: u64,
+    /// The size of its elements, in bytes of text.
+    pub bytes: u64,
 }
 
 /// The structure of a JSON text: its lists of objects, its schema and its other members.
@@ -92,6 +94,8 @@ pub(super) struct DocumentStructure {
     pub number_lists: Vec<NumberLists>,
     /// The paths of the objects that have lists of numbers by name, as vectors by id are.
     pub number_maps: Vec<Vec<String>>,
+    /// The objects that have nothing but lists of numbers and empty values.
+    pub pure_number_maps: Vec<NumberLists>,
     /// What the lines of a table leave open.
     pub table_ambiguity: Option<Ambiguity>,
     /// The members of the document that [`ARCHIVE_MEMBER_NAMES`] names.
@@ -221,6 +225,8 @@ impl DocumentStructure {
             for Member { path, range, .. } in self.members.remove(name) {
                 self.lists.retain(|it| !range.contains(&it.place.start));
                 self.number_lists.retain(|it| !it.path.starts_with(&path));
+                self.pure_number_maps
+                    .retain(|it| !it.path.starts_with(&path));
                 self.skipped.retain(|it| !it.starts_with(&path));
                 names.push(name.clone());
             }
@@ -274,7 +280,9 @@ impl DocumentStructure {
             {
                 Err(text.last().locate(duplicate_member_error(name)))
             }
-            _ => self.scan_member(text, vec![name.to_owned()], converter),
+            _ => self
+                .scan_member(text, vec![name.to_owned()], converter)
+                .map(drop),
         }
     }
 
@@ -347,18 +355,20 @@ impl DocumentStructure {
         Ok(())
     }
 
-    /// Reads the member at `path`, and records it with the lists of objects in it.
+    /// Reads the member at `path`, and records it with the lists of objects in it. Returns true if it could be a vector:
+    /// a list without texts and objects, or a member without data.
     fn scan_member(
         &mut self,
         text: &mut JsonScanner,
         path: Vec<String>,
         converter: &Converter,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let name = path.last().map_or("", String::as_str);
         let is_nested = matches!(text.peek_token()?, Some(b'{' | b'['));
         let start = text.position();
         let is_admitted = self.members.admit(&path) || OBJECT_LIST_NAMES.contains(&name);
 
+        let mut has_only_numbers = false;
         let has_data = if !is_nested {
             text.short_json()?.is_none_or(|value| {
                 let is_header = self.record_header(name, &value, path.len() == 1);
@@ -366,14 +376,16 @@ impl DocumentStructure {
             })
         } else if is_admitted {
             let list_count = self.lists.len();
-            self.find_nested_lists(text, path.clone(), converter)?;
+            has_only_numbers = self.find_nested_lists(text, path.clone(), converter)?;
             // Without a list of objects, no part of the member can be used.
             if self.lists.len() == list_count {
                 self.members.forget_after(start);
             }
             text.position() - start > "[]".len() as u64
         } else {
-            read_unchecked_value(text, &mut Vec::new())?;
+            let mut value = Vec::new();
+            read_unchecked_value(text, &mut value)?;
+            has_only_numbers = is_number_list(&value);
             true
         };
 
@@ -383,7 +395,7 @@ impl DocumentStructure {
         } else if has_data {
             self.members.add_to_remainder(member);
         }
-        Ok(())
+        Ok(has_only_numbers || !has_data)
     }
 
     /// Records what a plain value says about the objects of the document. Returns false if it says nothing.
@@ -408,19 +420,21 @@ impl DocumentStructure {
         }
     }
 
-    /// Reads an array or an object, and records the lists of objects in it.
+    /// Reads an array or an object, and records the lists of objects in it. Returns true for an array without texts and
+    /// objects.
     fn find_nested_lists(
         &mut self,
         text: &mut JsonScanner,
         path: Vec<String>,
         converter: &Converter,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         if text.peek_token()? == Some(b'[') {
             text.token(b'[')?;
             return match text.peek_token()? {
                 Some(b'{' | b']') => {
                     let start = text.position();
-                    self.scan_object_list(text, start, ListShape::Array, path, converter)
+                    self.scan_object_list(text, start, ListShape::Array, path, converter)?;
+                    Ok(false)
                 }
                 first => {
                     if matches!(first, Some(b'-' | b'0'..=b'9'))
@@ -435,48 +449,64 @@ impl DocumentStructure {
                     let is_for_objects = path
                         .first()
                         .is_some_and(|name| OBJECT_LIST_NAMES.contains(&name.as_str()));
+                    let start = text.position();
                     let array = skip_array(text)?;
                     if array.may_have_objects || is_for_objects {
                         self.skipped.push(path.clone());
                     }
                     if array.has_number_list {
                         let count = array.count;
-                        self.number_lists.push(NumberLists { path, count });
+                        let bytes = text.position() - start;
+                        self.number_lists.push(NumberLists { path, count, bytes });
                     }
-                    Ok(())
+                    Ok(!array.has_text)
                 }
             };
         }
 
         if path.len() > MAX_DEPTH {
             self.skipped.push(path);
-            return read_unchecked_value(text, &mut Vec::new());
+            read_unchecked_value(text, &mut Vec::new())?;
+            return Ok(false);
         }
 
         text.token(b'{')?;
         text.peek_token()?;
         let start = text.position();
         if text.peek_token()? == Some(b'}') {
-            return self.scan_object_list(text, start, ListShape::Map, path, converter);
+            self.scan_object_list(text, start, ListShape::Map, path, converter)?;
+            return Ok(false);
         }
 
         let mut name = read_member_name(text)?;
         // GraphQL replies have their lists below `data.Get`.
         if text.peek_token()? == Some(b'{') && name != "Get" {
             let list = ObjectList::new(start, ListShape::Map, path);
-            return self.scan_map_of_objects(text, list, name, converter);
+            self.scan_map_of_objects(text, list, name, converter)?;
+            return Ok(false);
         }
 
         self.has_column |= path.len() == 1 && name.parse::<u64>().is_ok();
+        let mut count = 0;
+        let mut are_vectors = true;
         loop {
             let below = path.iter().cloned().chain([name]).collect();
-            self.scan_member(text, below, converter)?;
+            are_vectors &= self.scan_member(text, below, converter)?;
+            count += 1;
             if text.peek_token()? != Some(b',') {
-                return text.token(b'}');
+                break;
             }
             text.token(b',')?;
             name = read_member_name(text)?;
         }
+        text.token(b'}')?;
+
+        if are_vectors {
+            let bytes = text.position() - start;
+            self.pure_number_maps
+                .push(NumberLists { path, count, bytes });
+        }
+        Ok(false)
     }
 
     fn scan_object_list(
@@ -593,6 +623,8 @@ struct SkippedArray {
     may_have_objects: bool,
     /// True if an element is a list of numbers, or a list of such lists.
     has_number_list: bool,
+    /// True if an element is a text or has one, also as the name of a member.
+    has_text: bool,
 }
 
 /// Skips the rest of an array.
@@ -603,6 +635,7 @@ fn skip_array(text: &mut JsonScanner) -> Result<SkippedArray> {
         read_unchecked_value(text, &mut value)?;
         array.count += 1;
         array.may_have_objects |= value.contains(&b'{') && value.contains(&b':');
+        array.has_text |= value.contains(&b'"');
         array.has_number_list = array.has_number_list || is_number_list(&value);
         match text.peek_token()? {
             Some(b',') => text.token(b',')?,
