@@ -243,6 +243,23 @@ fn a_folder_with_arrays_is_refused_until_a_flag_drops_them() {
 }
 
 #[test]
+fn a_finished_import_is_refused_only_if_it_would_write_again() {
+    let world = notes();
+    std::fs::create_dir(world.at("all")).unwrap();
+    write(&world, "all/a.csv", format!("id,text\n{ID},a"));
+    let line = "col restore all --schema t.json --resume";
+    world.run(line).succeeds();
+
+    // The job is now like one of an earlier release, which did not refuse such a folder.
+    write(&world, "all/a.npy", "?");
+    let repeated = world.run(line).succeeds();
+    repeated.assert_says("`a.npy`").assert_says("nothing to do");
+
+    world.run("col rm T --force").succeeds();
+    assert_refused(&world, world.run(line), "--column a.npy=");
+}
+
+#[test]
 fn vectors_as_base64_need_their_type() {
     let world = notes();
     let line = json!({"id": ID, "vector": "AL4APA=="}).to_string();

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use super::ArchivePlan;
 use super::foreign_file_gaps::partitions_in;
-use crate::earlier::Earlier;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::format::PropertyChange;
 use crate::live::lookup;
 use crate::model::stored_name;
@@ -17,12 +16,12 @@ use crate::session::Session;
 /// The value in the name of a partition's folder that stands for no value.
 const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";
 
-/// Refuses a new job for an ambiguous file. A job that has begun must finish with the options that it has, so it only
-/// gets a warning, as does a job that sends its rejects again.
-pub(super) fn refuse_ambiguous_file(
+/// Tells the user what the file leaves open, and refuses it unless the command `has_job` for it already. Such a job
+/// keeps the options that it has, so it only gets a warning, as does a job that sends its rejects again.
+pub(super) fn check_ambiguous_file(
     session: &Session,
     planned: &ArchivePlan,
-    earlier: Option<&Earlier>,
+    has_job: impl FnOnce() -> Result<bool>,
 ) -> Result<()> {
     let request = &planned.request;
     let Some(columns) = planned.archive.columns() else {
@@ -35,25 +34,40 @@ pub(super) fn refuse_ambiguous_file(
     if let Some(note) = &columns.left_out_note {
         session.emit_note(&format!("`{}`: {note}", request.archive.display()));
     }
+    if request.retry.is_none() && !has_job()? {
+        return refuse_ambiguous_file(planned);
+    }
+    for error in ambiguity_errors(planned) {
+        session.warn(error.message());
+    }
+    Ok(())
+}
 
-    let has_begun = request.retry.is_some()
-        || earlier.is_some_and(|it| it.will_be_resumed() || it.blocks_new_command());
+/// Refuses a new job for an ambiguous file.
+pub(super) fn refuse_ambiguous_file(planned: &ArchivePlan) -> Result<()> {
+    if !planned.request.restores_objects(&planned.archive) {
+        return Ok(());
+    }
+    match ambiguity_errors(planned).into_iter().next() {
+        Some(error) => Err(error),
+        None => refuse_declared_partition_column(planned),
+    }
+}
+
+/// An error for each thing that the file leaves open, and that matters to this restore.
+fn ambiguity_errors(planned: &ArchivePlan) -> Vec<Error> {
+    let request = &planned.request;
+    let Some(columns) = planned.archive.columns() else {
+        return Vec::new();
+    };
+    let mut errors = Vec::new();
     for ambiguity in &columns.ambiguities {
-        if ambiguity.concerns_only_vectors && request.skip_vectors {
-            continue;
+        if !(ambiguity.concerns_only_vectors && request.skip_vectors) {
+            let message = format!("`{}`: {}", request.archive.display(), ambiguity.message);
+            errors.push(incompatible_error(message, &ambiguity.hint));
         }
-        let message = format!("`{}`: {}", request.archive.display(), ambiguity.message);
-        if !has_begun {
-            return Err(incompatible_error(message, &ambiguity.hint));
-        }
-        session.warn(&message);
     }
-
-    if has_begun {
-        Ok(())
-    } else {
-        refuse_declared_partition_column(planned)
-    }
+    errors
 }
 
 /// Refuses a part of a partitioned table, such as the folder `year=2024`, if the schema has a property `year` for which

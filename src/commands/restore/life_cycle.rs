@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tokio::sync::OnceCell;
 
-use super::ambiguous_files::refuse_ambiguous_file;
+use super::ambiguous_files::{check_ambiguous_file, refuse_ambiguous_file};
 use super::archive_plan::is_small_archive;
 use super::collection_restore::CollectionRestore;
 use super::expired::leave_out_expired_objects;
@@ -35,14 +35,36 @@ use crate::journal::{JobFolder, Obligation, State};
 use crate::live::identity::check_server_address_unchanged;
 use crate::receiver::{self, Receiver, Target, VectorModelChange, check_reference_properties};
 use crate::recorded::notes::IMPORT;
+use crate::recorded::past;
 use crate::session::question::{Question, Risk};
 use crate::session::shares::SHARE;
 use crate::session::side_by_side::for_each_collection;
-use crate::session::{ClaimedJob, Outcome, Session};
+use crate::session::{ClaimedJob, Outcome, Session, Unfinished};
 use crate::storage::OpenStorageCache;
 use crate::sync::{Mutex, erased};
 
 impl RestoreOperation<'_> {
+    /// False if this restore runs again even after its job has finished. Rejects may be sent any number of times, and
+    /// `--replace` may be needed again with the same archive. `--all` has already left out the collections that are done.
+    fn may_repeat_result(&self) -> bool {
+        let mut requests = self.requests.iter();
+        !self.is_retrying_rejects() && !requests.any(|it| it.replace || it.everything.is_some())
+    }
+
+    /// True if the command is about a job that exists: the `earlier` one, or a finished one whose result it may repeat.
+    /// `outcome_if_already_done` decides about the latter.
+    fn has_job(&self, earlier: Option<&Earlier>) -> Result<bool> {
+        if let Some(earlier) = earlier {
+            return Ok(earlier.will_be_resumed() || earlier.blocks_new_command());
+        }
+        let resumes = self
+            .driver
+            .is_some_and(|it| it.unfinished == Unfinished::Resume);
+        Ok(resumes
+            && self.may_repeat_result()
+            && past::reusable_job(&self.session.state, &self.group.identity)?.is_some())
+    }
+
     /// Compares each collection that `--replace` changes with its archive, unless the `earlier` job has done so and the
     /// user has confirmed the result.
     async fn compare_targets_to_replace(
@@ -113,7 +135,7 @@ impl Operation for RestoreOperation<'_> {
         let places = OpenStorageCache::default();
         for planned in &mut group {
             planned.warn_of_recorded_difference(self.session, &places);
-            refuse_ambiguous_file(self.session, planned, earlier)?;
+            check_ambiguous_file(self.session, planned, || self.has_job(earlier))?;
         }
         group
             .iter()
@@ -139,17 +161,16 @@ impl Operation for RestoreOperation<'_> {
         group: &Vec<ArchivePlan>,
         finished: &State,
     ) -> Result<Option<Outcome>> {
-        // Rejects may be sent any number of times, and `--replace` may be needed again with the same archive. `--all`
-        // has already left out the collections that are done.
-        if self.is_retrying_rejects()
-            || self
-                .requests
-                .iter()
-                .any(|it| it.replace || it.everything.is_some())
-        {
+        if !self.may_repeat_result() {
             return Ok(None);
         }
-        already_done::earlier_outcome_if_unchanged(self.session, group, finished).await
+        let outcome =
+            already_done::earlier_outcome_if_unchanged(self.session, group, finished).await?;
+        if outcome.is_none() {
+            // A new job begins, and the plan has only warned.
+            group.iter().try_for_each(refuse_ambiguous_file)?;
+        }
+        Ok(outcome)
     }
 
     fn note_repeated_overwrite(&self, group: &Vec<ArchivePlan>) -> Result<()> {
