@@ -455,6 +455,7 @@ pub(in crate::commands) fn new_holder_search<'a>(
         stock,
         newest,
         check,
+        is_key_optional: false,
         misfit: describe_schema_mismatch,
     }
 }

@@ -57,8 +57,9 @@ impl CheckedRestorePoint {
         if wanted.is_empty() {
             return Ok(None);
         }
-        let (sources, _) = new_holder_search(session, stock, archive, HolderCheck::Summary)
-            .find_holders(&wanted)?;
+        let mut search = new_holder_search(session, stock, archive, HolderCheck::Summary);
+        search.is_key_optional = true;
+        let (sources, _) = search.find_holders(&wanted)?;
         Ok(Some(CheckedRestorePoint {
             sources,
             shows_names,

@@ -44,6 +44,9 @@ pub(crate) struct HolderSearch<'a> {
     /// unencrypted parts of the archives.
     pub newest: &'a Archive,
     pub check: HolderCheck,
+    /// True if the command also works without a key. A holder of an encrypted archive that needs another key is then
+    /// unconfirmed, and not unusable.
+    pub is_key_optional: bool,
     /// A function that returns the reason why the objects of the first schema do not fit the second, or `None` if they
     /// fit.
     pub misfit: fn(&Definition, &Definition) -> Result<Option<String>>,
@@ -53,6 +56,8 @@ pub(crate) struct HolderSearch<'a> {
 enum Candidate {
     /// The archive can be used. The value is what a restore reads from it, or `None` if it was not opened.
     Usable(Option<TenantsSuppliedByArchive>),
+    /// The archive seems usable, but the keys that were passed do not open it.
+    Locked,
     /// The archive's copy of the tenants is damaged or incomplete, so the search continues with an older archive.
     Damaged(String),
     /// The archive cannot be used now, but its copy of the tenants may be intact, so no older archive may take its
@@ -267,8 +272,13 @@ impl HolderSearch<'_> {
                 "`{file}` cannot be read ({error})"
             ))),
         };
+        let is_wrong_key = |error: &Error| self.stock.listing.is_wrong_key(file, error);
+        let is_locked = self.is_key_optional
+            && self.newest.is_encrypted()
+            && opened.as_ref().is_err_and(is_wrong_key);
         let archive = match opened {
             Ok(archive) => archive,
+            Err(_) if is_locked => None,
             Err(error) => return failed(error),
         };
         if self.check != HolderCheck::Contents
@@ -277,6 +287,9 @@ impl HolderSearch<'_> {
                 .pop()
         {
             return failed(error);
+        }
+        if is_locked {
+            return Ok(Candidate::Locked);
         }
         let Some(archive) = archive else {
             return Ok(Candidate::Usable(None));
@@ -377,6 +390,10 @@ impl<'a> SearchFindings<'a> {
                     tenants: self.tenant_names(held).into_iter().cloned().collect(),
                 });
                 true
+            }
+            Candidate::Locked => {
+                self.sources.unconfirmed += held.len() as u64;
+                self.record_examined_holder(search, place, Candidate::Usable(None), held)
             }
             Candidate::Unusable(why) => {
                 self.record_unusable_holder(held, &why);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use elysiactl::sandbox::{Settings, sample_id};
+use elysiactl::sandbox::{Activity, Settings, sample_id};
 use serde_json::{Value, json};
 use support::program::{Exit, World, start};
 
@@ -107,6 +107,26 @@ fn only_a_typed_key_must_exist_for_status_and_no_key_must_fit() {
     }
     let typed = world.run(&format!("{STATUS} --decrypt-with missing"));
     typed.exits(Exit::Usage).assert_says("cannot be read");
+}
+
+#[test]
+fn status_only_notes_a_holder_that_needs_an_earlier_key() {
+    let world = encrypted(tenanted(&["east", "west"]));
+    world.store().set_activity("Doc", "west", Activity::Cold);
+    let key = world.run("key new later").succeeds().stdout;
+    let night = "col backup --all -o out --skip-inactive --encrypt-to";
+    world.run(&format!("{night} {}", key.trim())).succeeds();
+
+    let status = format!("{STATUS} --decrypt-with later");
+    let note = "only the key of the archives shows";
+    world.run(&status).succeeds().assert_has_words(note);
+    let with_both = world
+        .run(&format!("{status} --decrypt-with key"))
+        .succeeds();
+    assert!(!with_both.words().contains(note), "{with_both:#?}");
+
+    let restore = format!("{ALL} --decrypt-with {}", world.at("later"));
+    new_machine(&world).run(&restore).exits(Exit::Incomplete);
 }
 
 #[test]
