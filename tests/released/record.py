@@ -51,8 +51,8 @@ class Job:
     prepare: Callable | None = None  # This changes the server before the backups.
     stages: str = ""  # These are all stages of the job in order. A stage in brackets is not recorded.
     stage: str = ""  # If this is set, only the requests of this stage or pass count.
-    once: str = ""  # If this is set, requests count only once it is in the name of a job's file, or in its `state.json`.
-    # With `again`, it applies only to the resumes.
+    once: str = ""  # If this is set, requests count only once it is in the name of a job's file, or in its `state.json`,
+    # or in the record of a standby. With `again`, it applies only to the resumes.
     code: int = 0  # the exit code of its last resume
     meanwhile: Callable | None = None  # This runs before each resume in `again`.
 
@@ -919,6 +919,170 @@ FINDINGS_BY_COMMIT = {
     },
 }
 
+
+SPELLINGS = {"Upper": lambda it: str(it).upper(), "Bare": lambda it: it.hex, "UpperBare": lambda it: it.hex.upper()}
+
+
+def create_spelled(world, name="Upper"):
+    """Creates a collection whose ids have the spelling that its name tells."""
+    world.call("POST", "/v1/schema", {"class": name, "vectorizer": "none", "vectorIndexType": "flat"})
+    objects = [
+        {"class": name, "id": SPELLINGS[name](uuid.UUID(int=n)), "properties": {"title": str(n)}, "vector": [n, 0.5]}
+        for n in range(10, 16)
+    ]
+    world.call("POST", "/v1/batch/objects", {"objects": objects})
+
+
+def delete_collections(world, *names):
+    for name in names:
+        world.request("DELETE", f"/v1/schema/{name}")
+
+
+def leave_documents(world):
+    """A document for each spelling of ids, and one with only a schema."""
+    for name in SPELLINGS:
+        create_spelled(world, name)
+        world.backup(f"col backup {name} -o in {world.label()}", f"{name}.json")
+    world.backup(f"col backup Article -o in --schema-only {world.label()}", "Schema.json")
+    for path in [*world.root.glob("in/.*"), world.root / "state"]:
+        remove(path)
+    delete_collections(world, "Article", "Author", *SPELLINGS)
+
+
+def back_up_around_drop(world, tenants, flags):
+    """Saves `Memo` before and after it loses one of two named vectors. Its object identifies it, also in a test."""
+    delete_collections(world, "Article", "Author")
+    create_memos(world, multiTenancyConfig={"enabled": True})
+    vectors = {name: {"vectorizer": {"none": {}}, "vectorIndexType": "flat"} for name in ("kept", "old")}
+    world.call("PUT", "/v1/schema/Memo", world.call("GET", "/v1/schema/Memo") | {"vectorConfig": vectors})
+    world.call("POST", "/v1/schema/Memo/tenants", [{"name": f"t{number}"} for number in range(tenants)])
+    world.write("Memo", "t0", [1])
+    back_up_to_vault(world, f"Memo {flags}")
+    assert world.request("DELETE", "/v1/schema/Memo/vectors/old/index")[0] == 200
+    back_up_to_vault(world, f"Memo {flags}")
+
+
+def leave_accepted_drop(world):
+    back_up_around_drop(world, 1, f"--encrypt-to {RECIPIENT}")
+    world.output(f"backups prune --from vault --accept-loss {min(world.root.glob('vault/Memo_*')).name} --force")
+    for path in world.root.glob("vault/.*.report.html.age"):
+        remove(path)
+
+
+def leave_summaries(world):
+    """Only an archive with more than a thousand tenants has a summary."""
+    back_up_around_drop(world, 1001, "--compression zstd")
+    delete_collections(world, "Memo")
+    for path in world.root.glob("vault/.*.report.json"):
+        remove(path)
+
+
+def leave_spared_archive(world):
+    """`Article` has 14 objects, is created again with 9, and then has 6. So no backup has half of the one before."""
+    article = json.loads(Path(__file__).with_name("server.json").read_text())[0]
+    back_up_to_vault(world, "Article --verify")
+    delete_collections(world, "Article", "Author")
+    world.create(article | {"objects": [{"tenant": "", "numbers": range(1, 10)}]})
+    back_up_to_vault(world, "Article --verify --keep-last 1")
+    for number in (7, 8, 9):
+        world.request("DELETE", f"/v1/objects/Article/{uuid.UUID(int=number)}")
+    back_up_to_vault(world, "Article --verify --keep-last 1")
+
+
+def leave_retired_collection(world):
+    back_up_to_vault(world, "--all")
+    world.output("backups prune Author --from vault --retire --force")
+
+
+REMAINS_BY_COMMIT["9c684dd9"] = {
+    "documents": leave_documents,
+    "dropped": leave_accepted_drop,
+    "summarised": leave_summaries,
+    "spared": leave_spared_archive,
+    "retired": leave_retired_collection,
+}
+
+
+def lose_roles(world):
+    """Saves `Article`, a role with an ambiguous pattern, and a user who expires. The server then loses all three."""
+    relay = world.relay
+    permission = {"action": "read_data", "data": {"collection": "Art..*", "tenant": "*", "object": "*"}}
+    lists = {
+        "/v1/authz/roles": [{"name": "admin"}, {"name": "shop", "permissions": [permission]}],
+        "/v1/authz/roles/shop/user-assignments": [{"userId": "guest", "userType": "db_user"}],
+        "/v1/users/db": [{"userId": "guest", "dbUserType": "db_user", "active": True, "expiresAt": "2999-01-02T03:04:05.678Z"}],
+    }
+
+    def relay_with_roles(method, path, body):
+        if not path.startswith(("/v1/authz/", "/v1/users/db")):
+            return relay(method, path, body)
+        return (404, b"") if "no_such_name" in path else (200, json.dumps(lists.get(path, [])).encode())
+
+    world.relay = relay_with_roles
+    back_up_to_vault(world, "--all --with-access")
+    lists = {"/v1/authz/roles": [{"name": "admin"}]}
+    delete_collections(world, "Article")
+
+
+def empty_a_limit(world):
+    """The variable with the tags to keep is empty. The test resumes without it."""
+    back_up_to_vault(world, "Article --verify")
+    world.variables["ELYSIACTL_KEEP_TAG"] = ""
+
+
+def change_schema_for_a_batch(world):
+    definition = world.call("GET", "/v1/schema/Copy")
+    indexes = definition["invertedIndexConfig"] | {"cleanupIntervalSeconds": 61}
+    world.call("PUT", "/v1/schema/Copy", definition | {"invertedIndexConfig": indexes})
+    after(world, BATCH, lambda: world.call("PUT", "/v1/schema/Copy", definition))
+
+
+def write_uneven_rows(world):
+    """Only the first row has `shelf`, and only the last one equals its object."""
+    world.call("POST", "/v1/schema/Article/properties", {"name": "shelf", "dataType": ["text"]})
+    numbers = [*range(-1, -14, -1), 14]
+    rows = [{"id": str(uuid.UUID(int=abs(n))), "properties": {"title": str(n)}, "vector": [n, 0.5]} for n in numbers]
+    rows[0]["properties"]["shelf"] = "top"
+    (world.root / "uneven.jsonl").write_text("".join(json.dumps(it) + "\n" for it in rows))
+
+
+def outdate_standby(world):
+    """Makes a standby of `Article`, which then loses the object 1 and gains 91."""
+    world.output("col copy Article Copy --sync")
+    remove(world.root / "state/elysiactl/jobs")
+    world.request("DELETE", f"/v1/objects/Article/{uuid.UUID(int=1)}")
+    world.write("Article", "", [91])
+
+
+def restart_during_sync(world):
+    outdate_standby(world)
+    after(world, BATCH, lambda: restart_server(world))
+
+
+def restart_before_sync(world):
+    """The sync then records an uptime that the server of a test does not have."""
+    outdate_standby(world)
+    restart_server(world)
+
+
+SYNC = f"col copy Article Copy --sync {SMALL}"
+FINDINGS_BY_COMMIT["9c684dd9"] = {
+    "spelled": Job(f"col backup Upper -o out {SMALL}", PAGE, 1, spoil=create_spelled, once="spelling of ids"),
+    "without-roles": Job(f"col restore --all --from vault {SMALL}", BATCH, 2, spoil=lose_roles, keeps="Article", code=3),
+    "unreadable-limit": Job(f"col backup Article -o vault --verify --keep-last 1 {SMALL}", PAGE, 2, spoil=empty_a_limit, code=3),
+    "changed-schema": Job(
+        f"col restore in/Article.json.zst --name Copy {SMALL}",
+        BATCH,
+        2,
+        (ARTICLES,),
+        meanwhile=change_schema_for_a_batch,
+        again=(BATCH,),
+    ),
+    "named": Job(f"col restore uneven.jsonl --name Article --merge --force {SMALL}", BATCH, 1, spoil=write_uneven_rows),
+    "met-outage": Job(SYNC, "", 1, spoil=restart_during_sync, once='"has_met_outage":true'),
+    "unconfirmed": Job(SYNC, "GET /v1/cluster/statistics", 2, spoil=restart_before_sync, once='"unconfirmed"'),
+}
+
 # A checkpoint stores the length of each text, so paths and their placeholder have this fixed length.
 ROOT_LENGTH = 120
 
@@ -1004,6 +1168,7 @@ class World:
         self.relay = self.request  # This answers the program's requests.
         self.seconds_ahead = 0  # This is added to the time in the replies.
         self.lifetimes = {}
+        self.variables = {}  # The program gets these in its environment.
 
     def __enter__(self):
         self.root = Path(f"{Path(tempfile.mkdtemp()).resolve()}/".ljust(ROOT_LENGTH, "_"))
@@ -1040,8 +1205,8 @@ class World:
 
     def has_recorded(self):
         """True if the job has recorded what its kill waits for."""
-        files = list(self.root.glob("state/elysiactl/jobs/*/*")) if self.job.once else []
-        states = [it.read_text() for it in files if it.name == "state.json"]
+        files = list(self.root.glob("state/elysiactl/*/*/*")) if self.job.once else []
+        states = [it.read_text() for it in files if it.name in ("state.json", "record.json")]
         return self.job.once in " ".join([it.name for it in files] + states)
 
     def add_time_to_live(self, definition):
@@ -1097,6 +1262,9 @@ class World:
         for definition in self.call("GET", "/v1/schema")["classes"]:
             name = definition["class"]
             self.add_time_to_live(definition)
+            vectors = definition.get("vectorConfig") or {}
+            for dropped in [key for key, it in vectors.items() if it["vectorIndexType"] == "none"]:
+                del vectors[dropped]  # No server creates a collection with a dropped vector.
             has_tenants = definition["multiTenancyConfig"]["enabled"]
             tenants = self.call("GET", f"/v1/schema/{name}/tenants") if has_tenants else []
             shards = [] if has_tenants else self.call("GET", f"/v1/schema/{name}/shards")
@@ -1112,7 +1280,8 @@ class World:
                         del batch["updated"]  # The tests then give it new times, so that it has not expired.
                     batch |= {"vector": it["vector"]} if it["vector"] != [number, 0.5] else {}
                     links = {key: value for key, value in it["properties"].items() if key != "title"}
-                    links = {key: [{"beacon": link["beacon"]} for link in value] for key, value in links.items()}
+                    lists = {key: value for key, value in links.items() if isinstance(value, list)}
+                    links |= {key: [{"beacon": link["beacon"]} for link in value] for key, value in lists.items()}
                     batch |= {"references": links} if links else {}
                     batches.setdefault(str(batch), batch | {"numbers": []})["numbers"].append(number)
             self.set_inactive(name, inactive, "COLD")
@@ -1131,7 +1300,7 @@ class World:
 
     def run(self, words, **variables):
         environment = {"HOME": self.root, "XDG_STATE_HOME": self.root / "state", "WEAVIATE_URL": self.url}
-        environment |= {"WEAVIATE_GRPC_URL": self.grpc, "ELYSIACTL_TRANSPORT": "rest"} | variables
+        environment |= {"WEAVIATE_GRPC_URL": self.grpc, "ELYSIACTL_TRANSPORT": "rest"} | self.variables | variables
         environment |= {"ELYSIACTL_VERBOSE": "1"} if self.job and self.job.stages else {}
         self.is_killed = False
         with self.messages.open("w") as messages:

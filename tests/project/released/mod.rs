@@ -4,6 +4,7 @@ mod archives;
 mod findings;
 mod jobs;
 mod lists;
+mod members;
 mod nights;
 mod noted;
 mod notes;
