@@ -65,6 +65,22 @@ fn a_collection_whose_only_archive_is_gone_fails_until_it_is_retired() {
 }
 
 #[test]
+fn a_verification_forgets_a_failed_run_from_before_the_server_got_a_label() {
+    let world = with_failed_backup();
+    world.run(VERIFY).exits(Exit::Difference);
+    world
+        .run(&format!("{NIGHT} --activate-tenants --cluster-label prod"))
+        .succeeds();
+    world.run(VERIFY).succeeds().assert_has("Doc_full_");
+
+    // A run that fails after those archives may be of another cluster.
+    world
+        .run(&format!("{NIGHT} --cluster-label staging"))
+        .exits(Exit::SourceRefused);
+    world.run(VERIFY).exits(Exit::Difference);
+}
+
+#[test]
 fn a_check_offers_no_exclusion_of_its_only_collection() {
     let world = with_lost_archive("");
     let of_both = world.run(CHECK).exits(Exit::Difference);
