@@ -9,7 +9,7 @@ use crate::live::handle::CollectionHandle;
 use crate::model::IdSpelling;
 use crate::weaviate::SharedIdSpelling;
 
-/// The note for each source whose ids have an unusual spelling.
+/// The note for each source that has tenants, or ids with an unusual spelling.
 const ID_SPELLING: Note<IdSpelling> = Note::new(NoteName::SPELLING_OF_IDS);
 
 /// The spelling that the job has found in its source `member`; the usual one if it has read no object.

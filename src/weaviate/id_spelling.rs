@@ -3,7 +3,7 @@
 //! No reply shows a spelling, but a filter finds an id only as it was written. So one filter asks for the ids of the first
 //! page that a job reads, while its tenant is active. Only if it misses some, further filters ask for the first 100 ids
 //! of that tenant in each spelling. The next tenants must share an unusual one, because each may have its own writer.
-//! A mixture and a refused filter count as the usual spelling, which is also the only one that replicas store.
+//! A mixture and a refused first filter count as the usual spelling, which is also the only one that replicas store.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -125,7 +125,8 @@ impl Client {
             } else {
                 answer
             };
-            if spelling != expected {
+            // A later attempt does not see this tenant again, so it needs the usual spelling too.
+            if spelling != expected || (known.is_none() && tenant.name().is_some()) {
                 (probe.record)(spelling)?;
             }
             *probe.found.lock() = Some(spelling);

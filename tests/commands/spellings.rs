@@ -202,6 +202,20 @@ fn one_tenant_does_not_give_its_spelling_to_another() {
 }
 
 #[test]
+fn a_resumed_backup_remembers_that_an_earlier_tenant_has_the_usual_spelling() {
+    let world = empty_docs(true).over_rest();
+    for (tenant, count, spelling) in [("a", 8, 0), ("b", 3 * OBJECTS, 1)] {
+        world.store().add_tenant("Doc", tenant, Activity::Hot);
+        write_docs(&world, tenant, 0..count, |_| spelling);
+    }
+    let backup = "col backup Doc --workers 1 --batch-size 8 --resume";
+    world.run_killed(backup, 8, ("GET", "/v1/objects?"), Moment::Before);
+    world.run(backup).succeeds();
+    world.run("col restore latest --name Restored").succeeds();
+    assert_eq!(found(&world, "Restored", "a", 0), 8);
+}
+
+#[test]
 fn a_probe_that_fails_is_repeated_and_fails_no_backup() {
     for (when, spelling) in [(When::Nth(1..=1), 1), (When::Always, 0)] {
         let world = empty_docs(false);
