@@ -160,6 +160,7 @@ fn a_restore_without_vectors_needs_no_flag_for_a_member_that_has_little_else() {
             json!({"model": large, "of": {"a": [vector], "b": [vector]}}),
             false,
         ),
+        (json!({"rows": [[1, null], [2, large]]}), false),
         (json!({"a": vector, "b": large}), false),
         (json!({"a": vector, "b": [large]}), false),
         (json!({"x": vector, "y": vector, "z": vector}), false),

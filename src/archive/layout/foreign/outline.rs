@@ -456,7 +456,12 @@ impl DocumentStructure {
                     }
                     if array.has_number_list {
                         let count = array.count;
-                        let bytes = text.position() - start;
+                        // Rows with texts are more than vectors, so none of their bytes are excused.
+                        let bytes = if array.has_text {
+                            0
+                        } else {
+                            text.position() - start
+                        };
                         self.number_lists.push(NumberLists { path, count, bytes });
                     }
                     Ok(!array.has_text)
