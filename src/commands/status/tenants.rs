@@ -43,7 +43,7 @@ impl StatusContext<'_> {
 
         if point.sources.unconfirmed > 0 {
             let message = format!(
-                "only the key of the archives shows whether they hold {} of `{name}`; if not, a restore \
+                "only the key of the archives shows whether they hold {} of `{name}`; if not, or without that key, a restore \
                  will exit with 3",
                 counted(point.sources.unconfirmed, "inactive tenant")
             );
