@@ -90,7 +90,7 @@ fn a_released_archive_with_a_dropped_vector_stays_unless_it_is_marked_as_release
     }
 }
 
-/// The archives have so many tenants that a prune reads only their summaries.
+/// A prune reads only the summaries of these archives, because they have many tenants.
 #[test]
 #[ignore = "thorough"]
 fn released_summaries_show_a_dropped_vector() {
