@@ -193,14 +193,27 @@ def cell(client: str, runs: Sequence[Run]) -> str:
     return f"{text}, {statistics.median(run.megabytes for run in runs):.0f} MB"
 
 
+def ratio_cell(runs: Sequence[Run], baseline_runs: Sequence[Run]) -> str:
+    """The median and the quartiles of the ratios in each round, which a machine that changes its speed disturbs least."""
+    ratios = [run.seconds / baseline.seconds for run, baseline in zip(runs, baseline_runs, strict=True)]
+    if len(ratios) == 1:
+        return f"{ratios[0]:.2f}"
+    low, median, high = statistics.quantiles(ratios, method="inclusive")
+    return f"{median:.2f} ({low:.2f} to {high:.2f})"
+
+
 def print_table(places: Sequence[Place], names: Sequence[str], runs: Runs) -> None:
     heading = ["collection", "server", "job", *names]
+    if BASELINE in names:
+        heading.append("ratio to the baseline (quartiles)")
     print("| " + " | ".join(heading) + " |")
     print("|---" * len(heading) + "|")
     for place in places:
         for job in JOBS:
             labels = [place.shape.label(), place.distance()] if job == JOBS[0] else ["", ""]
             cells = [cell(client, runs[place, job, client]) for client in names]
+            if BASELINE in names:
+                cells.append(ratio_cell(runs[place, job, PROGRAM], runs[place, job, BASELINE]))
             print("| " + " | ".join([*labels, job, *cells]) + " |")
 
 
@@ -222,7 +235,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--server", type=Path, required=True, help="the path of a binary of Weaviate")
     parser.add_argument("--program", type=Path, default="target/release/elysiactl")
     parser.add_argument("--minimal", type=Path, default="target/release/examples/bench", help="the benchmark program")
-    parser.add_argument("--baseline", type=Path, help="another build of elysiactl, which gets a column of its own")
+    parser.add_argument("--baseline", type=Path, help="another build of elysiactl, which gets a column and a ratio")
     parser.add_argument("--alone", action="store_true", help="measure neither the Python client nor the minimal client")
     parser.add_argument("--port", type=int, default=21000)
     parser.add_argument("--shapes", nargs="+", choices=["plain", "tenants", "rq"], default=["plain", "tenants", "rq"])
