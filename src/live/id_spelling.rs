@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::error::Result;
 use crate::job::Member;
 use crate::journal::{JobFolder, Note, NoteName};
-use crate::live::handle::CollectionHandle;
+use crate::live::source::InspectedSource;
 use crate::model::IdSpelling;
 use crate::weaviate::SharedIdSpelling;
 
@@ -18,7 +18,7 @@ pub(crate) fn recorded_id_spelling(folder: &JobFolder, member: Member) -> Result
     Ok(noted.unwrap_or_default())
 }
 
-impl CollectionHandle {
+impl InspectedSource {
     /// Makes the job's next read of this source find out how its ids are spelled, unless the job has recorded that.
     pub fn probe_id_spelling(
         &self,
@@ -34,7 +34,7 @@ impl CollectionHandle {
             }
             Ok(())
         };
-        let client = &self.client;
-        Ok(client.probe_id_spelling_of(&self.name, known, Box::new(record)))
+        let client = &self.live.client;
+        Ok(client.probe_id_spelling_of(&self.live.name, known, &self.filled, Box::new(record)))
     }
 }

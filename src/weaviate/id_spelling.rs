@@ -2,7 +2,8 @@
 //!
 //! No reply shows a spelling, but a filter finds an id only as it was written. So one filter asks for the ids of the first
 //! page that a job reads, while its tenant is active. Only if it misses some, further filters ask for the first 100 ids
-//! of that tenant in each spelling. The next tenants must share an unusual one, because each may have its own writer.
+//! of that tenant in each spelling. Other tenants must share an unusual one, because each may have its own writer. The
+//! first active ones are asked at once, before a copy writes an id, and others when the job reads them.
 //! A mixture and a refused first filter count as the usual spelling, which is also the only one that replicas store.
 
 use std::collections::BTreeSet;
@@ -28,11 +29,13 @@ const PROBED_TENANTS: usize = 16;
 const MAX_FAILURES: u32 = 3;
 
 impl Client {
-    /// Makes the next page of the collection find out how its ids are spelled, unless that is `known`.
+    /// Makes the next page of the collection find out how its ids are spelled, unless that is `known`. `filled` has the
+    /// tenants of the job that are active and have objects.
     pub(crate) fn probe_id_spelling_of(
         &self,
         name: &CollectionName,
         known: Option<IdSpelling>,
+        filled: &[Tenant],
         record: RecordIdSpelling,
     ) -> SharedIdSpelling {
         let found = Arc::new(Mutex::new(known));
@@ -41,6 +44,7 @@ impl Client {
         let probe = Arc::new(SpellingProbe {
             found: found.clone(),
             record,
+            first_tenants: filled.iter().take(PROBED_TENANTS).cloned().collect(),
             asked: tokio::sync::Mutex::new(asked),
             failures: AtomicU32::new(0),
         });
@@ -103,10 +107,15 @@ impl Client {
 
             let expected = known.unwrap_or_default();
             let answer = loop {
-                match self
-                    .find_id_spelling(name, tenant, &keys[at..], expected)
-                    .await
-                {
+                let page = &keys[at..];
+                let found = match known {
+                    Some(known) => self.find_id_spelling(name, tenant, page, known).await,
+                    None => {
+                        self.find_shared_id_spelling(name, tenant, page, &probe.first_tenants)
+                            .await
+                    }
+                };
+                match found {
                     Err(error)
                         if error.is_transient()
                             && probe.failures.fetch_add(1, Ordering::Relaxed) < MAX_FAILURES =>
@@ -154,6 +163,30 @@ impl Client {
             }
             found => Ok(found.unwrap_or(false)),
         }
+    }
+
+    /// The spelling that the first ids of `tenant` share with those of the active tenants `others`. `page` begins with
+    /// keys of `tenant`. If those have the usual spelling, no other tenant is asked.
+    async fn find_shared_id_spelling(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        page: &[Key],
+        others: &[Tenant],
+    ) -> Result<IdSpelling> {
+        let usual = IdSpelling::Usual;
+        let spelling = self.find_id_spelling(name, tenant, page, usual).await?;
+        if spelling == usual {
+            return Ok(usual);
+        }
+
+        for other in others.iter().filter(|it| *it != tenant) {
+            let first = self.indexes().first_keys(name, other, PROBED_IDS).await?;
+            if !self.finds_all(name, &first, spelling).await? {
+                return Ok(usual);
+            }
+        }
+        Ok(spelling)
     }
 
     /// The spelling that the first ids of `tenant` share. `page` begins with keys of that tenant. If those have the

@@ -196,9 +196,27 @@ fn one_tenant_does_not_give_its_spelling_to_another() {
             world.run(words).succeeds();
         }
         for name in ["Copy", "Restored"] {
-            assert_eq!(found(&world, name, "b", second), OBJECTS, "{name}");
+            for tenant in ["a", "b"] {
+                let found = found(&world, name, tenant, second);
+                assert_eq!(found, OBJECTS, "{name} {tenant}");
+            }
         }
     }
+}
+
+#[test]
+fn an_inactive_tenant_is_asked_for_its_spelling_when_it_is_read() {
+    let world = empty_docs(true);
+    for (tenant, spelling) in [("a", 1), ("b", 0)] {
+        world.store().add_tenant("Doc", tenant, Activity::Hot);
+        write_docs(&world, tenant, 0..OBJECTS, |_| spelling);
+    }
+    world.store().set_activity("Doc", "b", Activity::Cold);
+    world
+        .run("col copy Doc Copy --activate-tenants --workers 1 --batch-size 8")
+        .succeeds();
+    world.store().set_activity("Copy", "b", Activity::Hot);
+    assert_eq!(found(&world, "Copy", "b", 0), OBJECTS);
 }
 
 #[test]
@@ -210,6 +228,8 @@ fn a_resumed_backup_remembers_that_an_earlier_tenant_has_the_usual_spelling() {
     }
     let backup = "col backup Doc --workers 1 --batch-size 8 --resume";
     world.run_killed(backup, 8, ("GET", "/v1/objects?"), Moment::Before);
+    // Now only the job's record shows the spelling that it has read.
+    write_docs(&world, "a", 0..8, |_| 1);
     world.run(backup).succeeds();
     world.run("col restore latest --name Restored").succeeds();
     assert_eq!(found(&world, "Restored", "a", 0), 8);

@@ -540,7 +540,7 @@ impl Operation for BackupOperation<'_> {
 
         let seen_marks = plan.point.as_ref().map(|it| it.seen_marks.clone());
         let had_marks = seen_marks.as_ref().is_some_and(|it| !it.is_empty());
-        plan.seen.live.probe_id_spelling(&claimed.folder, 0)?;
+        plan.seen.probe_id_spelling(&claimed.folder, 0)?;
         let verb = Backup {
             due: plan.point.and_then(|it| it.due),
             lineage: plan.lineage,

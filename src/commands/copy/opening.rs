@@ -62,7 +62,7 @@ fn open_collection_copy<'a>(
         WitnessRenewalRule::Never
     });
     source_guard.mark_as_just_checked()?;
-    let spelling = planned.seen.live.probe_id_spelling(folder, target.member)?;
+    let spelling = planned.seen.probe_id_spelling(folder, target.member)?;
     target.client.use_id_spelling(&target.name, spelling);
     let began = job_start_millis(state)?;
     let selection = TimeToLiveRule::narrow_selection_to_unexpired(

@@ -18,7 +18,9 @@ pub(crate) type RecordIdSpelling = Box<dyn Fn(IdSpelling) -> Result<()> + Send +
 pub(in crate::weaviate) struct SpellingProbe {
     pub found: SharedIdSpelling,
     pub record: RecordIdSpelling,
-    /// The tenants that were asked. A lane holds the lock while it asks, so that the pages of others wait for the answer.
+    /// The first active tenants with objects, which must share an unusual spelling before it counts.
+    pub first_tenants: Vec<Tenant>,
+    /// The tenants whose pages were asked for. A lane holds the lock while it asks, so that the pages of others wait for the answer.
     pub asked: tokio::sync::Mutex<BTreeSet<Tenant>>,
     /// The number of transient errors so far.
     pub failures: AtomicU32,
