@@ -81,9 +81,12 @@ impl DestinationContents {
                 let run = &choice.holdings.runs[rank];
                 let code = run.find_collection(name).and_then(|it| it.exit_code);
                 let code = code.map(|it| format!(" (exit code {it})"));
+                let is_shared = choice.holdings.servers().len() > 1;
+                let cluster = is_shared.then(|| format!(" from `{}`", choice.server));
                 (
                     format!(
-                        "`{name}` has no archive, because {} has not saved it{}",
+                        "`{name}` has no archive{}, because {} has not saved it{}",
+                        cluster.unwrap_or_default(),
                         describe_run_briefly(run),
                         code.unwrap_or_default()
                     ),

@@ -198,22 +198,6 @@ pub(crate) struct NewestArchives {
     pub failures: Vec<(String, Error)>,
 }
 
-/// True if the `gap` is that of a failed run, and the collection `name` has usable archives, none of which is older than
-/// that run. The server may have got a label or another address since, and then no backup would ever close the gap.
-fn is_saved_since_under_other_cluster(choice: &Choice<'_>, name: &str, gap: Gap<'_>) -> bool {
-    let Gap::NotSaved(run) = gap else {
-        return false;
-    };
-    let holdings = choice.holdings;
-    let mut places = Vec::from_iter(0..holdings.archives.len());
-    places.retain(|at| {
-        let archive = &holdings.archives[*at];
-        archive.entry.collection == name && archive.is_usable_for_restore()
-    });
-    let is_older = |at: &usize| holdings.timeline.is_archive_older_than_run(*at, run);
-    !places.is_empty() && !places.iter().any(is_older)
-}
-
 /// Finds the archive that `latest:COLLECTION` means for each collection at a destination. Where that word means none,
 /// because no archive is complete or several clusters have the collection, the last archive of each cluster is taken.
 pub(crate) fn find_newest_archives(session: &Session, from: &Path) -> Result<NewestArchives> {
@@ -234,7 +218,7 @@ pub(crate) fn find_newest_archives(session: &Session, from: &Path) -> Result<New
         if let Some(gap) = gap
             && gap != Gap::Unusable
             && !is_awaiting_running_backup(session, choice, gap)
-            && !is_saved_since_under_other_cluster(choice, &name, gap)
+            && !choice.is_taken_over(&name, gap)
         {
             let error = stock.gap_error(choice, &name, gap, None);
             newest.failures.push((name, error));

@@ -73,10 +73,30 @@ fn a_verification_forgets_a_failed_run_from_before_the_server_got_a_label() {
         .succeeds();
     world.run(VERIFY).succeeds().assert_has("Doc_full_");
 
-    // A run that fails after those archives may be of another cluster.
+    let world = with_failed_backup();
     world
-        .run(&format!("{NIGHT} --cluster-label staging"))
-        .exits(Exit::SourceRefused);
+        .run(&format!("{NIGHT} --exclude Doc --cluster-label prod"))
+        .succeeds();
+    world.run(VERIFY).succeeds();
+}
+
+#[test]
+fn a_verification_forgets_one_failed_run_under_another_name_but_not_a_second_cluster() {
+    let world = tenanted(&["a"]);
+    world.store().fill("A", 10, 4, 1);
+    world.store().set_activity("Doc", "a", Activity::Cold);
+    let good = format!("{NIGHT} --activate-tenants --cluster-label prod");
+    let failing = format!("{NIGHT} --cluster-label staging");
+
+    world.run(&good).succeeds();
+    world.run(&failing).exits(Exit::SourceRefused);
+    let failed = world.run(VERIFY).exits(Exit::Difference);
+    assert!(failed.stderr.contains("no archive from `staging`"));
+    world.run(&good).succeeds();
+    world.run(VERIFY).succeeds();
+
+    world.run(&failing).exits(Exit::SourceRefused);
+    world.run(&good).succeeds();
     world.run(VERIFY).exits(Exit::Difference);
 }
 
