@@ -107,15 +107,10 @@ impl Client {
 
             let expected = known.unwrap_or_default();
             let answer = loop {
-                let page = &keys[at..];
-                let found = match known {
-                    Some(known) => self.find_id_spelling(name, tenant, page, known).await,
-                    None => {
-                        self.find_shared_id_spelling(name, tenant, page, &probe.first_tenants)
-                            .await
-                    }
-                };
-                match found {
+                match self
+                    .find_id_spelling(name, tenant, &keys[at..], expected)
+                    .await
+                {
                     Err(error)
                         if error.is_transient()
                             && probe.failures.fetch_add(1, Ordering::Relaxed) < MAX_FAILURES =>
@@ -128,7 +123,8 @@ impl Client {
                     found => break found.unwrap_or(expected),
                 }
             };
-            let is_mixture = known.is_some() && answer != expected;
+            let is_mixture = answer != expected
+                && (known.is_some() || self.has_other_spelling(name, &probe, tenant, answer).await);
             let spelling = if is_mixture {
                 IdSpelling::Usual
             } else {
@@ -142,6 +138,29 @@ impl Client {
             asked.insert(tenant.clone());
         }
         Ok(())
+    }
+
+    /// True if one of the probe's first tenants does not share the `spelling` of `tenant`. One that gives no answer is
+    /// passed over, because it may be gone, and is otherwise asked when the job reads it.
+    async fn has_other_spelling(
+        &self,
+        name: &CollectionName,
+        probe: &SpellingProbe,
+        tenant: &Tenant,
+        spelling: IdSpelling,
+    ) -> bool {
+        for other in probe.first_tenants.iter().filter(|it| *it != tenant) {
+            let is_shared = async {
+                let first = self.indexes().first_keys(name, other, PROBED_IDS).await?;
+                self.finds_all(name, &first, spelling).await
+            };
+            match is_shared.await {
+                Ok(false) => return true,
+                Err(error) if error.is_transient() && !self.is_ready().await => break,
+                Ok(true) | Err(_) => {}
+            }
+        }
+        false
     }
 
     /// True if the active `tenant` has objects, and the first ones all have the usual spelling. False if the server does
@@ -163,30 +182,6 @@ impl Client {
             }
             found => Ok(found.unwrap_or(false)),
         }
-    }
-
-    /// The spelling that the first ids of `tenant` share with those of the active tenants `others`. `page` begins with
-    /// keys of `tenant`. If those have the usual spelling, no other tenant is asked.
-    async fn find_shared_id_spelling(
-        &self,
-        name: &CollectionName,
-        tenant: &Tenant,
-        page: &[Key],
-        others: &[Tenant],
-    ) -> Result<IdSpelling> {
-        let usual = IdSpelling::Usual;
-        let spelling = self.find_id_spelling(name, tenant, page, usual).await?;
-        if spelling == usual {
-            return Ok(usual);
-        }
-
-        for other in others.iter().filter(|it| *it != tenant) {
-            let first = self.indexes().first_keys(name, other, PROBED_IDS).await?;
-            if !self.finds_all(name, &first, spelling).await? {
-                return Ok(usual);
-            }
-        }
-        Ok(spelling)
     }
 
     /// The spelling that the first ids of `tenant` share. `page` begins with keys of that tenant. If those have the

@@ -220,6 +220,25 @@ fn an_inactive_tenant_is_asked_for_its_spelling_when_it_is_read() {
 }
 
 #[test]
+fn a_tenant_that_gives_no_answer_does_not_cost_the_others_their_spelling() {
+    let world = empty_docs(true).over_rest();
+    for tenant in ["a", "b"] {
+        world.store().add_tenant("Doc", tenant, Activity::Hot);
+        write_docs(&world, tenant, 0..OBJECTS, |_| 1);
+    }
+    let first_ids = "/v1/objects?class=Doc&limit=100&after=&tenant=b";
+    let refusal = Rule::new("GET", first_ids, When::Always, support::status(422));
+    world.sandbox.faults().add(refusal);
+    world
+        .run("col copy Doc Copy --workers 1 --batch-size 8")
+        .succeeds();
+    assert_eq!(world.sandbox.count("GET", first_ids), 1);
+    for tenant in ["a", "b"] {
+        assert_eq!(found(&world, "Copy", tenant, 1), OBJECTS, "{tenant}");
+    }
+}
+
+#[test]
 fn a_resumed_backup_remembers_that_an_earlier_tenant_has_the_usual_spelling() {
     let world = empty_docs(true).over_rest();
     for (tenant, count, spelling) in [("a", 8, 0), ("b", 3 * OBJECTS, 1)] {
