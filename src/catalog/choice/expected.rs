@@ -78,41 +78,31 @@ impl<'a> Choice<'a> {
         let mut later = self
             .unfiltered_backup_runs_of_server()
             .filter(|(other, run)| *other > rank && run.end.is_some());
+        let excludes = |run: &RunRecord| run.selector.exclude.iter().any(|it| is_meant(it, name));
         match &member.archive {
             // Releases up to 0.2.0 retire a collection without a mark, so only the last run shows a loss by itself.
             Some(saved) => later.next().is_none().then_some(Gap::Missing(&saved.file)),
             None => {
-                let is_wanted =
-                    member.existed_on_server() && !later.any(|(_, run)| run.excludes(name));
+                let is_wanted = member.existed_on_server() && !later.any(|(_, run)| excludes(run));
                 is_wanted.then_some(Gap::NotSaved(rank))
             }
         }
     }
 
-    /// True if the `gap` is that of a failed run, and a backup under another label or address has saved or excluded the
-    /// collection `name` since. The server may have got that label or address, and then no backup would close the gap.
-    /// If such a backup also lies between this server's runs, the two are different clusters.
+    /// True if the `gap` is that of a failed run, and a backup under another label or address has saved the collection
+    /// `name` since. The server may have got that label or address, and then no backup would close the gap. Repeated
+    /// runs after such a backup show a second cluster, whose gap counts.
     pub fn is_taken_over(&self, name: &str, gap: Gap<'_>) -> bool {
-        let Gap::NotSaved(failed) = gap else {
+        let Gap::NotSaved(run) = gap else {
             return false;
         };
         let holdings = self.holdings;
-        let first = self.unfiltered_backup_runs_of_server().next();
-        let first = first.map_or(failed, |(rank, _)| rank);
-
-        // For each backup of the others: whether it came before the first run, and before the failed one.
-        let is_older = |at, rank| holdings.timeline.is_archive_older_than_run(at, rank);
-        let saved = holdings.archives.iter().enumerate();
-        let saved = saved
+        let archives = holdings.archives.iter().enumerate();
+        let (older, later): (Vec<_>, Vec<_>) = archives
             .filter(|(_, it)| it.entry.collection == name && it.is_usable_for_restore())
-            .map(|(at, _)| (is_older(at, first), is_older(at, failed)));
-        let excluded = holdings.runs.iter().enumerate();
-        let excluded = excluded
-            .filter(|(_, run)| run.cluster != self.server && !run.is_partial)
-            .filter(|(_, run)| run.end.is_some() && run.excludes(name))
-            .map(|(rank, _)| (rank < first, rank < failed));
-        let others = Vec::from_iter(saved.chain(excluded));
-        others.contains(&(false, false)) && !others.contains(&(false, true))
+            .partition(|(at, _)| holdings.timeline.is_archive_older_than_run(*at, run));
+        let is_only_run = self.unfiltered_backup_runs_of_server().count() == 1;
+        !later.is_empty() && (older.is_empty() || is_only_run)
     }
 
     /// Adds the collections of whose last archive only the report is left, unless a later run has found them deleted.
@@ -194,11 +184,6 @@ impl<'a> Choice<'a> {
 }
 
 impl RunRecord {
-    /// True if the user has excluded the collection `name` from this run.
-    fn excludes(&self, name: &str) -> bool {
-        self.selector.exclude.iter().any(|it| is_meant(it, name))
-    }
-
     /// True if `backups prune --retire` has given up this collection of the run.
     pub fn is_retired(&self, member: &RunMember) -> bool {
         self.has_mark(&retirement_mark_kind(member))

@@ -72,11 +72,16 @@ fn a_verification_forgets_a_failed_run_from_before_the_server_got_a_label() {
         .run(&format!("{NIGHT} --activate-tenants --cluster-label prod"))
         .succeeds();
     world.run(VERIFY).succeeds().assert_has("Doc_full_");
+}
 
+#[test]
+fn an_exclusion_under_another_label_excuses_no_collection_without_an_archive() {
     let world = with_failed_backup();
     world
         .run(&format!("{NIGHT} --exclude Doc --cluster-label prod"))
         .succeeds();
+    let failed = world.run(VERIFY).exits(Exit::Difference);
+    follow_hint_with_words(&world, &failed, "--retire", "").succeeds();
     world.run(VERIFY).succeeds();
 }
 
