@@ -140,8 +140,8 @@ impl Client {
         Ok(())
     }
 
-    /// True if one of the probe's first tenants does not share the `spelling` of `tenant`. One that gives no answer is
-    /// passed over, because it may be gone, and is otherwise asked when the job reads it.
+    /// True if one of the probe's first tenants has another `spelling` than `tenant`. One that gives no clear answer is
+    /// passed over, because it or one of its objects may be gone. It is asked again when the job reads it.
     async fn has_other_spelling(
         &self,
         name: &CollectionName,
@@ -150,14 +150,10 @@ impl Client {
         spelling: IdSpelling,
     ) -> bool {
         for other in probe.first_tenants.iter().filter(|it| *it != tenant) {
-            let is_shared = async {
-                let first = self.indexes().first_keys(name, other, PROBED_IDS).await?;
-                self.finds_all(name, &first, spelling).await
-            };
-            match is_shared.await {
-                Ok(false) => return true,
+            match self.spelling_of_first_ids(name, other, spelling).await {
+                Ok(Some(found)) if found != spelling => return true,
                 Err(error) if error.is_transient() && !self.is_ready().await => break,
-                Ok(true) | Err(_) => {}
+                Ok(_) | Err(_) => {}
             }
         }
         false
@@ -200,13 +196,26 @@ impl Client {
         }
 
         // The page may be short, or begin anywhere.
+        let found = self.spelling_of_first_ids(name, tenant, IdSpelling::Usual);
+        Ok(found.await?.unwrap_or_default())
+    }
+
+    /// The spelling in which a filter finds all the first ids of `tenant`. The `likely` one is tried first.
+    async fn spelling_of_first_ids(
+        &self,
+        name: &CollectionName,
+        tenant: &Tenant,
+        likely: IdSpelling,
+    ) -> Result<Option<IdSpelling>> {
         let first = self.indexes().first_keys(name, tenant, PROBED_IDS).await?;
-        for spelling in IdSpelling::ALL {
+        let mut spellings = IdSpelling::ALL;
+        spellings.sort_by_key(|it| *it != likely);
+        for spelling in spellings {
             if self.finds_all(name, &first, spelling).await? {
-                return Ok(spelling);
+                return Ok(Some(spelling));
             }
         }
-        Ok(IdSpelling::Usual)
+        Ok(None)
     }
 
     /// True if a filter on this spelling finds all `keys`, which must be of one active tenant.

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use elysiactl::sandbox::{Activity, Rule, Settings, When, sample_id};
+use elysiactl::sandbox::{Activity, Fault, Rule, Settings, When, sample_id};
 use serde_json::{Value, json};
 use support::program::{Moment, World};
 use uuid::Uuid;
@@ -229,6 +229,34 @@ fn a_tenant_that_gives_no_answer_does_not_cost_the_others_their_spelling() {
     let first_ids = "/v1/objects?class=Doc&limit=100&after=&tenant=b";
     let refusal = Rule::new("GET", first_ids, When::Always, support::status(422));
     world.sandbox.faults().add(refusal);
+    world
+        .run("col copy Doc Copy --workers 1 --batch-size 8")
+        .succeeds();
+    assert_eq!(world.sandbox.count("GET", first_ids), 1);
+    for tenant in ["a", "b"] {
+        assert_eq!(found(&world, "Copy", tenant, 1), OBJECTS, "{tenant}");
+    }
+}
+
+#[test]
+fn an_object_that_is_gone_after_the_listing_is_no_sign_of_another_spelling() {
+    let world = empty_docs(true).over_rest();
+    for tenant in ["a", "b"] {
+        world.store().add_tenant("Doc", tenant, Activity::Hot);
+        write_docs(&world, tenant, 0..OBJECTS, |_| 1);
+    }
+    let first_ids = "/v1/objects?class=Doc&limit=100&after=&tenant=b";
+    let gone = json!({
+        "class": "Doc", "id": sample_id("Doc", 1, OBJECTS), "tenant": "b", "properties": {},
+        "creationTimeUnix": 1, "lastUpdateTimeUnix": 1,
+    });
+    let listing = Fault::Status {
+        status: 200,
+        retry_after: None,
+        body: json!({"objects": [gone], "totalResults": 1}).to_string(),
+    };
+    let stale = Rule::new("GET", first_ids, When::Always, listing);
+    world.sandbox.faults().add(stale);
     world
         .run("col copy Doc Copy --workers 1 --batch-size 8")
         .succeeds();
