@@ -90,8 +90,10 @@ impl<'a> Choice<'a> {
     }
 
     /// True if the `gap` is that of a failed run, and a backup under another label or address has saved the collection
-    /// `name` since. The server may have got that label or address, and then no backup would close the gap. Repeated
-    /// runs after such a backup show a second cluster, whose gap counts.
+    /// `name` since. The server may have got that label or address, and then no backup would close the gap.
+    ///
+    /// If the collection has older archives too, the run may be a second cluster's, whose gap counts. Such a cluster runs
+    /// again. A prune can leave only its last record, so the collection must also have been saved twice since.
     pub fn is_taken_over(&self, name: &str, gap: Gap<'_>) -> bool {
         let Gap::NotSaved(run) = gap else {
             return false;
@@ -102,7 +104,11 @@ impl<'a> Choice<'a> {
             .filter(|(_, it)| it.entry.collection == name && it.is_usable_for_restore())
             .partition(|(at, _)| holdings.timeline.is_archive_older_than_run(*at, run));
         let is_only_run = self.unfiltered_backup_runs_of_server().count() == 1;
-        !later.is_empty() && (older.is_empty() || is_only_run)
+        if older.is_empty() {
+            !later.is_empty()
+        } else {
+            is_only_run && later.len() >= 2
+        }
     }
 
     /// Adds the collections of whose last archive only the report is left, unless a later run has found them deleted.

@@ -98,9 +98,12 @@ fn a_verification_forgets_one_failed_run_under_another_name_but_not_a_second_clu
     let failed = world.run(VERIFY).exits(Exit::Difference);
     assert!(failed.stderr.contains("no archive from `staging`"));
     world.run(&good).succeeds();
+    world.run(VERIFY).exits(Exit::Difference);
+    world.run(&good).succeeds();
     world.run(VERIFY).succeeds();
 
     world.run(&failing).exits(Exit::SourceRefused);
+    world.run(&good).succeeds();
     world.run(&good).succeeds();
     world.run(VERIFY).exits(Exit::Difference);
 }
