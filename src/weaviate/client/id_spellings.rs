@@ -20,7 +20,8 @@ pub(in crate::weaviate) struct SpellingProbe {
     pub record: RecordIdSpelling,
     /// The first active tenants with objects, which must share an unusual spelling before it counts.
     pub first_tenants: Vec<Tenant>,
-    /// The tenants whose pages were asked for. A lane holds the lock while it asks, so that the pages of others wait for the answer.
+    /// The tenants whose pages were asked for. A lane holds the lock while it asks, so that the pages of others wait
+    /// for the answer.
     pub asked: tokio::sync::Mutex<BTreeSet<Tenant>>,
     /// The number of transient errors so far.
     pub failures: AtomicU32,
