@@ -70,6 +70,8 @@ impl DestinationContents {
         gap: Gap<'_>,
         without: Option<PrintedCommand>,
     ) -> Error {
+        let is_shared = choice.holdings.servers().len() > 1;
+        let cluster = (is_shared && matches!(gap, Gap::NotSaved(_))).then_some(choice.server);
         let (message, repair) = match gap {
             Gap::Missing(file) => (
                 format!(
@@ -81,12 +83,11 @@ impl DestinationContents {
                 let run = &choice.holdings.runs[rank];
                 let code = run.find_collection(name).and_then(|it| it.exit_code);
                 let code = code.map(|it| format!(" (exit code {it})"));
-                let is_shared = choice.holdings.servers().len() > 1;
-                let cluster = is_shared.then(|| format!(" from `{}`", choice.server));
+                let source = cluster.map(|it| format!(" from `{it}`"));
                 (
                     format!(
                         "`{name}` has no archive{}, because {} has not saved it{}",
-                        cluster.unwrap_or_default(),
+                        source.unwrap_or_default(),
                         describe_run_briefly(run),
                         code.unwrap_or_default()
                     ),
@@ -101,7 +102,11 @@ impl DestinationContents {
         let mut steps = vec![repair];
         steps.extend(without.map(|it| format!("to do without it, run `{it}`")));
         let retire = retire_command(&self.storage.path(""), name, choice.server);
-        steps.push(format!("or, if it was deleted on purpose, run `{retire}`"));
+        let unused = cluster.map(|it| format!(" or backups no longer use `{it}`"));
+        steps.push(format!(
+            "or, if it was deleted on purpose{}, run `{retire}`",
+            unused.unwrap_or_default()
+        ));
         Error::new(Kind::Difference, message).with_hint(steps.join("; "))
     }
 

@@ -89,11 +89,10 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// True if the `gap` is that of a failed run, and a backup under another label or address has saved the collection
-    /// `name` since. The server may have got that label or address, and then no backup would close the gap.
+    /// True if the `gap` is that of a failed run, and the collection `name` has usable archives, none of which is older
+    /// than that run. The server may have got a label or another address since, and then no backup would close the gap.
     ///
-    /// If the collection has older archives too, the run may be a second cluster's, whose gap counts. Such a cluster runs
-    /// again. A prune can leave only its last record, so the collection must also have been saved twice since.
+    /// With older archives, the run may be a second cluster's. After a prune, nothing tells that from a stray run.
     pub fn is_taken_over(&self, name: &str, gap: Gap<'_>) -> bool {
         let Gap::NotSaved(run) = gap else {
             return false;
@@ -103,12 +102,7 @@ impl<'a> Choice<'a> {
         let (older, later): (Vec<_>, Vec<_>) = archives
             .filter(|(_, it)| it.entry.collection == name && it.is_usable_for_restore())
             .partition(|(at, _)| holdings.timeline.is_archive_older_than_run(*at, run));
-        let is_only_run = self.unfiltered_backup_runs_of_server().count() == 1;
-        if older.is_empty() {
-            !later.is_empty()
-        } else {
-            is_only_run && later.len() >= 2
-        }
+        older.is_empty() && !later.is_empty()
     }
 
     /// Adds the collections of whose last archive only the report is left, unless a later run has found them deleted.

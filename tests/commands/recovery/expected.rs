@@ -86,26 +86,22 @@ fn an_exclusion_under_another_label_excuses_no_collection_without_an_archive() {
 }
 
 #[test]
-fn a_verification_forgets_one_failed_run_under_another_name_but_not_a_second_cluster() {
+fn a_failed_run_of_a_second_cluster_is_named_and_counts_until_it_is_retired() {
     let world = tenanted(&["a"]);
     world.store().fill("A", 10, 4, 1);
     world.store().set_activity("Doc", "a", Activity::Cold);
     let good = format!("{NIGHT} --activate-tenants --cluster-label prod");
-    let failing = format!("{NIGHT} --cluster-label staging");
-
     world.run(&good).succeeds();
-    world.run(&failing).exits(Exit::SourceRefused);
+    world
+        .run(&format!("{NIGHT} --cluster-label staging"))
+        .exits(Exit::SourceRefused);
+    world.run(&good).succeeds();
+
     let failed = world.run(VERIFY).exits(Exit::Difference);
     assert!(failed.stderr.contains("no archive from `staging`"));
-    world.run(&good).succeeds();
-    world.run(VERIFY).exits(Exit::Difference);
-    world.run(&good).succeeds();
-    world.run(VERIFY).succeeds();
-
-    world.run(&failing).exits(Exit::SourceRefused);
-    world.run(&good).succeeds();
-    world.run(&good).succeeds();
-    world.run(VERIFY).exits(Exit::Difference);
+    assert!(failed.stderr.contains("backups no longer use `staging`"));
+    follow_hint_with_words(&world, &failed, "--retire", "").succeeds();
+    world.run(VERIFY).succeeds().assert_has("Doc_full_");
 }
 
 #[test]
